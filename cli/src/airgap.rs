@@ -59,12 +59,12 @@ pub struct AirgapExport {
 }
 
 impl AirgapCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Export(export) => export.run(config, say),
+            Self::Export(export) => export.run(config, stdout),
             Self::Import => {
                 let completed_session = serde_json::from_slice(&scan(Content::Ours)?)?;
-                say.json(&config.post("/offline-sessions", &completed_session)?)
+                stdout.json(&config.post("/offline-sessions", &completed_session)?)
             }
         }
     }
@@ -86,7 +86,7 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 }
 
 impl AirgapExport {
-    fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let Some(directory) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
             let mut data = Vec::new();
@@ -106,7 +106,7 @@ impl AirgapExport {
         let file = out.into_inner().map_err(|error| failed(error.into_error()))?;
         file.sync_all().map_err(failed)?;
         std::fs::write(directory.join("README.txt"), README).map_err(failed)?;
-        say.json(&json!({ "signer": self.signer, "file": path, "entries": entries }))
+        stdout.json(&json!({ "signer": self.signer, "file": path, "entries": entries }))
     }
 
     /// Returns the number of entries.

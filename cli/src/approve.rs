@@ -41,27 +41,27 @@ pub struct Approve {
 }
 
 impl Approve {
-    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        wait_for(self.vote(say))
+    pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        wait_for(self.vote(stdout))
     }
 
     /// Votes on the proposals. `--follow` is in [`follow`](crate::follow()).
-    pub async fn vote(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub async fn vote(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;
         let vote = if self.reject { Vote::Reject } else { Vote::Approve };
         if let [proposal] = *self.proposals {
             let approval_message = CheckedApprovalMessage::read(&server, proposal, vote).await?;
-            self.confirm(&approval_message.text, vote, say)?;
-            return say
+            self.confirm(&approval_message.text, vote, stdout)?;
+            return stdout
                 .json(&approval_message.send_signed(&server, &config.approval_key()?).await?);
         }
         ensure!(!self.reject, "not signed: reject each proposal alone");
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
-        say.text(list.left_out())?;
-        self.confirm(list.text(), vote, say)?;
+        stdout.text(list.left_out())?;
+        self.confirm(list.text(), vote, stdout)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;
-        say.json(&response)?;
+        stdout.json(&response)?;
         // A script must not take a part for the whole.
         let left_out = list.left_out().to_owned() + &left_out_lines(&response);
         ensure!(left_out.is_empty(), "not all proposals are approved\n{left_out}");
@@ -69,8 +69,8 @@ impl Approve {
     }
 
     /// Shows the text, and fails unless the user wants to sign it.
-    fn confirm(&self, text: &str, vote: Vote, say: &mut CliOutput<'_>) -> Result<()> {
-        if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(vote)) }
+    fn confirm(&self, text: &str, vote: Vote, stdout: &mut CliOutput<'_>) -> Result<()> {
+        if self.yes { stdout.text(&format!("{text}\n")) } else { stdout.confirm(text, word(vote)) }
     }
 }
 

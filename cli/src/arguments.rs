@@ -65,34 +65,34 @@ enum Command {
 
 impl CliArguments {
     /// Runs the command. Its error is a message for the user.
-    pub fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         if matches!(self.command, Command::Price(_) | Command::Approve(_)) {
             log_warnings();
         }
-        self.command.run(say).map_err(explain_refusal)
+        self.command.run(stdout).map_err(explain_refusal)
     }
 }
 
 impl Command {
-    fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
-            Self::Approve(approve) => approve.run(say),
-            Self::Wallet(wallet) => wallet.command.run(&wallet.config, say),
-            Self::Lightning(lightning) => lightning.command.run(&lightning.config, say),
-            Self::Psbt(psbt) => psbt.command.run(&psbt.config, say),
-            Self::Airgap(airgap) => airgap.command.run(&airgap.config, say),
-            Self::Approver(enrollment_file::ApproverCommand::New(new)) => new.run(say),
-            Self::Invite(invite) => invite.run(say),
-            Self::Key(key) => key.command.run(&key.config, say),
-            Self::Signer(signer) => signer.command.run(&signer.config, say),
+            Self::Approve(approve) => approve.run(stdout),
+            Self::Wallet(wallet) => wallet.command.run(&wallet.config, stdout),
+            Self::Lightning(lightning) => lightning.command.run(&lightning.config, stdout),
+            Self::Psbt(psbt) => psbt.command.run(&psbt.config, stdout),
+            Self::Airgap(airgap) => airgap.command.run(&airgap.config, stdout),
+            Self::Approver(enrollment_file::ApproverCommand::New(new)) => new.run(stdout),
+            Self::Invite(invite) => invite.run(stdout),
+            Self::Key(key) => key.command.run(&key.config, stdout),
+            Self::Signer(signer) => signer.command.run(&signer.config, stdout),
             Self::Price(PriceCommand::Follow(prices)) => prices.run(),
             Self::Demo(demo) => demo.run(),
-            Self::Policy(policy) => policy.run(say),
-            Self::Reserves(reserves) => reserves.run(say),
-            Self::Genesis(genesis) => genesis.run(say),
-            Self::Log(LogCommand::Rollback(rollback)) => rollback.run(say),
-            Self::Identity(identity) => identity.run(say),
+            Self::Policy(policy) => policy.run(stdout),
+            Self::Reserves(reserves) => reserves.run(stdout),
+            Self::Genesis(genesis) => genesis.run(stdout),
+            Self::Log(LogCommand::Rollback(rollback)) => rollback.run(stdout),
+            Self::Identity(identity) => identity.run(stdout),
         }
     }
 }

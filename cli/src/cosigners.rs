@@ -35,7 +35,7 @@ pub enum KeyProofCommand {
 }
 
 impl KeyProofCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Export { key, file } => {
                 let mut response = config.get(&format!("/keys/{key}/proof"))?;
@@ -43,10 +43,10 @@ impl KeyProofCommand {
                     let text = text_field(&response, "message")?.to_owned();
                     move_to_file(&mut response, "message", text.as_bytes(), path)?;
                 }
-                say.json(&response)
+                stdout.json(&response)
             }
             Self::Import { key, part } => {
-                say.json(&config.post(&format!("/keys/{key}/proof"), &read_json(part)?)?)
+                stdout.json(&config.post(&format!("/keys/{key}/proof"), &read_json(part)?)?)
             }
         }
     }
@@ -89,7 +89,7 @@ pub enum PsbtCommand {
 }
 
 impl PsbtCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (Self::Export { transfer, .. } | Self::Import { transfer, .. }) = self;
         let url_path = format!("/transactions/{transfer}/psbt");
         match self {
@@ -104,14 +104,14 @@ impl PsbtCommand {
                     let psbt = decode_psbt(&response)?;
                     move_to_file(&mut response, "psbt", &psbt, path)?;
                 }
-                say.json(&response)
+                stdout.json(&response)
             }
             Self::Import { file, .. } => {
                 let psbt = match file {
                     Some(path) => read(path)?,
                     None => STANDARD.encode(scan(Content::Psbt)?),
                 };
-                say.json(&config.post(&url_path, &json!({ "psbt": psbt }))?)
+                stdout.json(&config.post(&url_path, &json!({ "psbt": psbt }))?)
             }
         }
     }

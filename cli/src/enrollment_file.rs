@@ -69,7 +69,7 @@ pub(crate) struct ApproverNew {
 }
 
 impl ApproverNew {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
             bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9, - and _");
@@ -99,13 +99,13 @@ impl ApproverNew {
             Some(enrollment_file.invitation_sha256),
         );
         if self.passphrase_file.is_none() {
-            say.text(
+            stdout.text(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
                  directory can approve as you. For real funds, move it to a removable medium, and change \
                  `passphrase_file` in your settings.\n",
             )?;
         }
-        say.text(&format!(
+        stdout.text(&format!(
             "Wrote {enrollment_path}. Give it to the server's operator. Its fingerprint is {fingerprint}\n\
              Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \

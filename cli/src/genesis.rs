@@ -82,10 +82,10 @@ struct SignedTokenHash {
 }
 
 impl GenesisCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
-            Self::Sign(sign) => sign.run(say),
+            Self::Show { draft } => stdout.text(&read_json::<DraftFile>(draft)?.text()),
+            Self::Sign(sign) => sign.run(stdout),
         }
     }
 }
@@ -113,7 +113,7 @@ impl DraftFile {
 }
 
 impl Sign {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let config = self.config.read()?;
         let user = config.user_id()?;
@@ -125,9 +125,9 @@ impl Sign {
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
-            say.text(&draft.text())?;
+            stdout.text(&draft.text())?;
         } else {
-            say.confirm(&draft.text(), "sign")?;
+            stdout.confirm(&draft.text(), "sign")?;
         }
         let signature = approval_key.sign(&approval_message::genesis(&draft.governance))?;
         // An approver without an enrollment file has no token yet, and gets one from `strongroom-server token issue`.
@@ -141,7 +141,7 @@ impl Sign {
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        say.text(&format!("\nWrote {}. Give it to the server's operator.\n", out.display()))
+        stdout.text(&format!("\nWrote {}. Give it to the server's operator.\n", out.display()))
     }
 }
 

@@ -29,10 +29,10 @@ struct PublicLogKeys {
 }
 
 impl IdentityCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let Self::Propose { file, user } = self;
         let PublicLogKeys { log_key, log_key_ml_dsa_44 } = read_json(file)?;
         let subject = Subject::Users(UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 });
-        say.json(&user.propose(&json!(subject))?)
+        stdout.json(&user.propose(&json!(subject))?)
     }
 }

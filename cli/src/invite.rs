@@ -21,13 +21,13 @@ pub(crate) struct Invite {
 }
 
 impl Invite {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let [custody, compliance] = Invitation::pair();
         let out = self.compliance_out.as_ref().map(|out| (out, &compliance));
         for (out, invitation) in out.into_iter().chain([(&self.out, &custody)]) {
             let line = zeroize::Zeroizing::new(format!("{}\n", invitation.text().expose()));
             write_durably(out, line.as_bytes(), IfExists::Keep)?;
         }
-        say.json(&json!({ "invitation_sha256": custody.hash(ServiceKind::Custody) }))
+        stdout.json(&json!({ "invitation_sha256": custody.hash(ServiceKind::Custody) }))
     }
 }

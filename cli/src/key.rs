@@ -68,23 +68,25 @@ pub enum KeyCommand {
 }
 
 impl KeyCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         // A change names the signers that stop holding a key, and the one that starts to. A quorum must approve. The key
         // itself stays the same, and so do its addresses.
         let change = |key: &KeyId, body: Value| config.post(&format!("/keys/{key}/changes"), &body);
         match self {
             Self::New { out, passphrase_file } => {
-                say.json(&ApprovalKey::create(out, &read_new_passphrase(passphrase_file)?)?)
+                stdout.json(&ApprovalKey::create(out, &read_new_passphrase(passphrase_file)?)?)
             }
-            Self::Token => say.json(&config.read()?.approval_key()?.public()),
-            Self::Show { key } => say.json(&ApprovalKey::public(key)?),
-            Self::Refresh { key, without } => say.json(&change(key, json!({"dropped": without}))?),
+            Self::Token => stdout.json(&config.read()?.approval_key()?.public()),
+            Self::Show { key } => stdout.json(&ApprovalKey::public(key)?),
+            Self::Refresh { key, without } => {
+                stdout.json(&change(key, json!({"dropped": without}))?)
+            }
             Self::Replace { key, old, new, restore } => {
                 let body = json!({"dropped": [old], "joining": new, "restore": restore});
-                say.json(&change(key, body)?)
+                stdout.json(&change(key, body)?)
             }
-            Self::Add { key, signer } => say.json(&change(key, json!({"joining": signer}))?),
-            Self::Proof(proof) => proof.run(config, say),
+            Self::Add { key, signer } => stdout.json(&change(key, json!({"joining": signer}))?),
+            Self::Proof(proof) => proof.run(config, stdout),
         }
     }
 }

@@ -54,7 +54,7 @@ pub enum LightningCommand {
 }
 
 impl LightningCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         // The server opens a channel if there is an amount, and closes one if there is none.
         let change_channel = |wallet: &WalletId, with: &str, amount: Amount, max_fee: &Amount| {
             let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
@@ -78,6 +78,6 @@ impl LightningCommand {
                 config.post("/transactions", &request)?
             }
         };
-        say.json(&response)
+        stdout.json(&response)
     }
 }

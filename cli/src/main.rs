@@ -6,5 +6,5 @@ use clap::Parser as _;
 use strongroom_cli::{CliArguments, run_main};
 
 fn main() -> ExitCode {
-    run_main(|say| CliArguments::parse().run(say))
+    run_main(|stdout| CliArguments::parse().run(stdout))
 }

@@ -46,7 +46,7 @@ impl WalletNew {
     pub(crate) async fn create(
         &self,
         config: &UserConfigFile,
-        say: &mut CliOutput<'_>,
+        stdout: &mut CliOutput<'_>,
     ) -> Result<()> {
         let server = config.connect()?;
         let network = self.network;
@@ -58,7 +58,7 @@ impl WalletNew {
             write_durably(&file, &serde_json::to_vec(&proposed)?, IfExists::Keep)?;
         }
         let proposed: ProposedKey = read_json(&file)?;
-        say.text(&ask_to_approve(proposed.proposal))?;
+        stdout.text(&ask_to_approve(proposed.proposal))?;
         let key = proposed.wait_until_active(&server, &file).await?;
         // After an interruption, the key has its wallet already. At worst an empty account is left over.
         let wallet: WalletId = if let Ok(wallet) = field(&key, "/wallet") {
@@ -72,7 +72,7 @@ impl WalletNew {
         let request = json!({ "account": account });
         let given = server.post(&format!("/wallets/{wallet}/addresses"), &request).await?;
         let address: Address = field(&given, "/address")?;
-        say.json(&json!({ "wallet": wallet, "account": account, "address": address }))?;
+        stdout.json(&json!({ "wallet": wallet, "account": account, "address": address }))?;
         forget(&file)
     }
 
@@ -162,7 +162,11 @@ pub struct WalletPay {
 }
 
 impl WalletPay {
-    pub(crate) async fn ask(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) async fn ask(
+        &self,
+        config: &UserConfigFile,
+        stdout: &mut CliOutput<'_>,
+    ) -> Result<()> {
         let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
         let asset: Asset = field(&account, "/account/asset")?;
@@ -181,9 +185,9 @@ impl WalletPay {
         let response = server.post("/transactions", &request).await?;
         // If compliance must clear the withdrawal first, there is no proposal yet.
         if let Ok(proposal) = field(&response, "/proposal") {
-            say.text(&ask_to_approve(proposal))?;
+            stdout.text(&ask_to_approve(proposal))?;
         }
-        say.json(&response)
+        stdout.json(&response)
     }
 
     /// Looks the function up, because only its text says which values are amounts. The server checks all the rest.

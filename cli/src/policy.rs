@@ -29,12 +29,12 @@ pub(crate) enum PolicyCommand {
 }
 
 impl PolicyCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Lint(lint) => lint.run(say),
-            Self::Test(test) => test.run(say),
-            Self::Tokens => say.text(WELL_KNOWN),
-            Self::Propose(propose) => propose.run(say),
+            Self::Lint(lint) => lint.run(stdout),
+            Self::Test(test) => test.run(stdout),
+            Self::Tokens => stdout.text(WELL_KNOWN),
+            Self::Propose(propose) => propose.run(stdout),
         }
     }
 }
@@ -60,9 +60,9 @@ fn parse_group(text: &str) -> Result<(Label, u8)> {
 }
 
 impl Lint {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let groups = invent_groups(self.groups.clone());
-        print_findings(&read_policy(&self.policy, 1)?, &groups, None, say)
+        print_findings(&read_policy(&self.policy, 1)?, &groups, None, stdout)
     }
 }
 
@@ -71,19 +71,23 @@ pub fn print_findings(
     policy: &Policy,
     groups: &Groups,
     observers: Option<usize>,
-    say: &mut CliOutput<'_>,
+    stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let mut findings = lint(policy, groups);
     findings.extend(lint_observers(policy, observers));
     findings.extend(imitations(policy)?);
     if findings.is_empty() {
-        return say.text("no findings\n");
+        return stdout.text("no findings\n");
     }
     let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
     for finding in &findings {
         let kind = serde_json::to_value(finding.kind)?;
         let kind = kind.as_str().unwrap_or_default().to_owned();
-        say.text(&format!("{}: {kind}: {}\n", finding.rule, renderer.message(&finding.reason)))?;
+        stdout.text(&format!(
+            "{}: {kind}: {}\n",
+            finding.rule,
+            renderer.message(&finding.reason)
+        ))?;
     }
     bail!("{} findings: read them before you propose this policy", findings.len())
 }
@@ -101,7 +105,7 @@ pub(crate) struct Test {
 }
 
 impl Test {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let default_file = || self.policy.with_extension("examples.toml");
         let examples = self.examples.clone().unwrap_or_else(default_file);
@@ -109,13 +113,13 @@ impl Test {
         let mut wrong = 0_usize;
         for example in &results {
             let word = if example.differs.is_empty() { "ok  " } else { "FAIL" };
-            say.text(&format!("{word} {}\n", example.name))?;
+            stdout.text(&format!("{word} {}\n", example.name))?;
             for differs in &example.differs {
-                say.text(&format!("       {differs}\n"))?;
+                stdout.text(&format!("       {differs}\n"))?;
             }
             if self.verdicts || !example.differs.is_empty() {
                 for verdict in &example.verdicts {
-                    say.text(&format!("       - {verdict}\n"))?;
+                    stdout.text(&format!("       - {verdict}\n"))?;
                 }
             }
             wrong = wrong.saturating_add(usize::from(!example.differs.is_empty()));
@@ -124,7 +128,7 @@ impl Test {
             let total = results.len();
             bail!("the policy decides {wrong} of {total} examples otherwise than expected");
         }
-        say.text(&format!("{} examples, all met\n", results.len()))
+        stdout.text(&format!("{} examples, all met\n", results.len()))
     }
 }
 
@@ -137,7 +141,7 @@ pub(crate) struct Propose {
 }
 
 impl Propose {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         // Finds a mistake in the file before anything is sent.
         read_policy(&self.policy, 1)?;
         let server_client = self.config.connect()?;
@@ -149,6 +153,6 @@ impl Propose {
             let request = json!({ "subject": { "policy_change": proposed } });
             server_client.post("/proposals", &request).await
         });
-        say.json(&response?)
+        stdout.json(&response?)
     }
 }

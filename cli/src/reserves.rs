@@ -59,7 +59,7 @@ pub enum ReservesRequest {
 }
 
 impl ReservesRequest {
-    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let response = match self {
             Self::Open { config } => config.propose(&json!({ "prove_reserves": {} })),
             Self::Status { config } => config.get("/reserves"),
@@ -76,6 +76,6 @@ impl ReservesRequest {
                 config.post("/reserves/remarks", &request)
             }
         };
-        say.json(&response?)
+        stdout.json(&response?)
     }
 }

@@ -46,18 +46,17 @@ pub(crate) struct Sign {
 }
 
 impl RollbackCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Show { draft, config } => {
-                say.text(&approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?))
-            }
-            Self::Sign(sign) => sign.run(say),
+            Self::Show { draft, config } => stdout
+                .text(&approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?)),
+            Self::Sign(sign) => sign.run(stdout),
         }
     }
 }
 
 impl Sign {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let rollback: Rollback = read_json(&self.draft)?;
         let config = self.config.read()?;
         let user = config.user_id()?;
@@ -68,6 +67,6 @@ impl Sign {
             signature: key.sign(&approval_message::rollback(&rollback, user))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        say.text(&approval_message::rollback(&rollback, user))
+        stdout.text(&approval_message::rollback(&rollback, user))
     }
 }

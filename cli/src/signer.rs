@@ -37,8 +37,8 @@ pub enum SignerCommand {
 }
 
 impl SignerCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
-        say.json(&match self {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+        stdout.json(&match self {
             Self::Quarantine { signer, reason } => {
                 config.post(&format!("/signers/{signer}/quarantine"), &json!({"reason": reason}))?
             }

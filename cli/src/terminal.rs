@@ -49,8 +49,8 @@ impl<'a> CliOutput<'a> {
         message: &str,
         word: &str,
     ) -> Result<()> {
-        let mut expect = |say: &mut Self, prompt: &str, expected: &str| {
-            say.text(prompt)?;
+        let mut expect = |stdout: &mut Self, prompt: &str, expected: &str| {
+            stdout.text(prompt)?;
             let mut line = String::new();
             let length = input.read_line(&mut line).context("can't read standard input")?;
             Ok::<_, anyhow::Error>(length > 0 && line.trim() == expected)

@@ -64,21 +64,21 @@ pub struct RotateAll {
 }
 
 impl WalletCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::New(wallet) => wait_for(wallet.create(config, say)),
-            Self::Pay(payment) => wait_for(payment.ask(config, say)),
-            Self::Rotate(rotation) => say.json(&config.propose(&json!({ "rotate": rotation }))?),
-            Self::RotateAll(rotation) => wait_for(rotation.ask(config, say)),
+            Self::New(wallet) => wait_for(wallet.create(config, stdout)),
+            Self::Pay(payment) => wait_for(payment.ask(config, stdout)),
+            Self::Rotate(rotation) => stdout.json(&config.propose(&json!({ "rotate": rotation }))?),
+            Self::RotateAll(rotation) => wait_for(rotation.ask(config, stdout)),
             Self::Descriptor { wallet } => {
-                say.json(&config.get(&format!("/wallets/{wallet}/descriptor"))?)
+                stdout.json(&config.get(&format!("/wallets/{wallet}/descriptor"))?)
             }
         }
     }
 }
 
 impl RotateAll {
-    async fn ask(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    async fn ask(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let planned: Vec<WalletRotate> = read_json(&self.plan)?;
         let planned: BTreeMap<_, _> =
             planned.into_iter().map(|rotation| (rotation.wallet, rotation)).collect();
@@ -93,17 +93,17 @@ impl RotateAll {
             missing.join(", ")
         );
         if wallets.is_empty() {
-            return say.json(&json!({ "wallets": wallets }));
+            return stdout.json(&json!({ "wallets": wallets }));
         }
         // If one is refused, the others are still proposed. The refusals are reported at the end.
         let mut refused = 0_usize;
         for rotation in wallets.iter().filter_map(|wallet| planned.get(wallet)) {
             let wallet = rotation.wallet;
             match server.post("/proposals", &json!({ "subject": { "rotate": rotation } })).await {
-                Ok(response) => say.json(&json!({ "wallet": wallet, "asked": response }))?,
+                Ok(response) => stdout.json(&json!({ "wallet": wallet, "asked": response }))?,
                 Err(error) => {
                     refused = refused.saturating_add(1);
-                    say.json(&json!({ "wallet": wallet, "not_asked": error.to_string() }))?;
+                    stdout.json(&json!({ "wallet": wallet, "not_asked": error.to_string() }))?;
                 }
             }
         }

@@ -52,9 +52,9 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
             let reason = format!("it can't follow entry {}", head.position);
             return Err(RunError::Misfit { position, reason });
         }
-        for happened in entry.events() {
+        for logged in entry.events() {
             for projection in PROJECTIONS {
-                (projection.apply)(&Rows::new(db, projection, position), &happened)
+                (projection.apply)(&Rows::new(db, projection, position), &logged)
                     .map_err(|error| error.at(position))?;
             }
         }

@@ -207,9 +207,9 @@ fn oldest_waiting(state: &State, user: UserId, now: Timestamp) -> Vec<ProposalId
 
 /// Returns the proposals that got an event of this kind.
 fn proposals_with(outcome: &Outcome, kind: &str) -> BTreeSet<ProposalId> {
-    let events = outcome.events.iter().filter(|happened| happened.event == kind);
-    let ids = events.filter_map(|happened| {
-        let Ok(Stream::Proposal(id)) = happened.stream.parse() else { return None };
+    let events = outcome.events.iter().filter(|summary| summary.event == kind);
+    let ids = events.filter_map(|summary| {
+        let Ok(Stream::Proposal(id)) = summary.stream.parse() else { return None };
         Some(id)
     });
     ids.collect()

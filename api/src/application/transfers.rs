@@ -258,9 +258,9 @@ impl Application {
         let page = self.bus().log().read_from(position, 1).await?;
         let entry = recorded(page.first().ok_or_else(missing)?);
         let entry = entry.map_err(|error| ApiError::Corrupt(error.to_string()))?;
-        for happened in entry.events {
+        for logged in entry.events {
             if let (Stream::Transfer(transfer), Event::Transfer(TransferEvent::Refused(refused))) =
-                happened
+                logged
             {
                 self.metrics().command(Some(refused.code.id()));
                 let refusal = Refusal::new(refused.code, refused.reason);

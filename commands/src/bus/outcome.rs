@@ -47,6 +47,6 @@ impl Outcome {
 
     /// Whether the command had an event of this kind.
     pub fn has(&self, event: &str) -> bool {
-        self.events.iter().any(|happened| happened.event == event)
+        self.events.iter().any(|summary| summary.event == event)
     }
 }

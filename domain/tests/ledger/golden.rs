@@ -236,9 +236,9 @@ pub(crate) fn same_text(name: &str, text: &str) {
 
 #[test]
 fn every_command_and_event_is_written_as_in_its_golden_file() {
-    let happened = encoded_examples();
+    let encoded = encoded_examples();
     for name in names() {
-        let today = happened.get(&name).unwrap_or_else(|| panic!("no history contains {name}"));
+        let today = encoded.get(&name).unwrap_or_else(|| panic!("no history contains {name}"));
         write_new(&format!("{name}.json"), today);
         let today = String::from_utf8_lossy(today);
         let stored = String::from_utf8(stored(&name)).unwrap();

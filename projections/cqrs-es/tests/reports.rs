@@ -30,13 +30,13 @@ const ACCOUNT: &str = "01920000-0000-7000-8000-000000000003";
 const OTHER_ACCOUNT: &str = "01920000-0000-7000-8000-000000000004";
 const ANY: &str = "01920000-0000-7000-8000-000000000005";
 
-fn happened(account: &str, event: impl Into<AccountEvent>) -> (Stream, Event) {
+fn logged(account: &str, event: impl Into<AccountEvent>) -> (Stream, Event) {
     (Stream::Account(account.parse().unwrap()), Event::Account(event.into()))
 }
 
 fn opened(account: &str, client: &str) -> (Stream, Event) {
     let asset = Network::LITECOIN_REGTEST.native_asset();
-    happened(account, Opened { client: client.parse().unwrap(), asset })
+    logged(account, Opened { client: client.parse().unwrap(), asset })
 }
 
 fn entry(
@@ -53,7 +53,7 @@ fn credited(account: &str, units: u128) -> (Stream, Event) {
     let custody = LedgerAccount::Custody(ANY.parse().unwrap());
     let entries = vec![entry(custody, client, units, Purpose::Deposit)];
     let asset = Network::LITECOIN_REGTEST.native_asset();
-    happened(account, Posted { cause: Cause::Deposit(ANY.parse().unwrap()), asset, entries })
+    logged(account, Posted { cause: Cause::Deposit(ANY.parse().unwrap()), asset, entries })
 }
 
 fn paid(account: &str, units: u128) -> (Stream, Event) {
@@ -65,7 +65,7 @@ fn paid(account: &str, units: u128) -> (Stream, Event) {
         entry(fees, custody, 1, Purpose::NetworkFee),
     ];
     let asset = Network::LITECOIN_REGTEST.native_asset();
-    happened(account, HoldPosted { transfer: ANY.parse().unwrap(), asset, entries })
+    logged(account, HoldPosted { transfer: ANY.parse().unwrap(), asset, entries })
 }
 
 /// Appends one entry with these events.

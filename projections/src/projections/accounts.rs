@@ -74,11 +74,11 @@ pub static HOLDS: Projection = Projection {
     apply: |_, _| Ok(()),
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Some((LabelTarget::Account(id), label)) = happened.new_label() {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((LabelTarget::Account(id), label)) = logged.new_label() {
         return rows.update(&[&id], label);
     }
-    let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
+    let (Stream::Account(id), Event::Account(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     match event {
@@ -86,7 +86,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             let zero = Amount::ZERO;
             let sides = json!({ "debits": "0", "credits": "0" });
             rows.insert(json!({
-                "account": id, "opened_at": happened.time, "client": opened.client,
+                "account": id, "opened_at": logged.time, "client": opened.client,
                 "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
                 "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
             }))

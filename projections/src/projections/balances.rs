@@ -29,8 +29,8 @@ pub static BALANCES: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
     if entries.is_empty() {
         return Ok(());
     }

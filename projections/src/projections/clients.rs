@@ -48,18 +48,18 @@ pub static CLIENTS: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = happened.event {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = logged.event {
         (opened.client, json!({}))
-    } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = happened.event {
+    } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = logged.event {
         (set.client, status_columns(&set.status))
-    } else if let Some((LabelTarget::Client(client), label)) = happened.new_label() {
+    } else if let Some((LabelTarget::Client(client), label)) = logged.new_label() {
         (client, label)
     } else {
         return Ok(());
     };
     if rows.find(&[&client])?.is_none() {
-        rows.insert(json!({ "client": client, "created_at": happened.time }))?;
+        rows.insert(json!({ "client": client, "created_at": logged.time }))?;
     }
     rows.update(&[&client], changes)
 }

@@ -20,13 +20,13 @@ pub static COUNTERPARTIES: Projection = Projection {
         Column::time("review_by", "From then on, no messages are exchanged."),
         Column::id("proposal", "The proposal by which compliance officers admitted it."),
     ],
-    apply: |rows, happened| {
-        let Event::Counterparty(CounterpartyEvent::Admitted(admitted)) = happened.event else {
+    apply: |rows, logged| {
+        let Event::Counterparty(CounterpartyEvent::Admitted(admitted)) = logged.event else {
             return Ok(());
         };
         let counterparty = &admitted.counterparty;
         rows.insert(json!({
-            "admitted_at": happened.time, "lei": counterparty.lei,
+            "admitted_at": logged.time, "lei": counterparty.lei,
             "institution": counterparty.name,
             "country": counterparty.country, "host": counterparty.host,
             "review_by": counterparty.review_by,

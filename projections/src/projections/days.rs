@@ -36,8 +36,8 @@ pub static DAILY_BALANCES: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
     // NFTs count with their collection. Anyone can mint more of them, and each would get rows of
     // its own.
     let asset = asset.without_item();
@@ -45,7 +45,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     if !entries.iter().any(|entry| is_custody(entry.debit) || is_custody(entry.credit)) {
         return Ok(());
     }
-    let time = happened.time.to_string();
+    let time = logged.time.to_string();
     // RFC 3339 begins with the date.
     let today = time.get(..10).unwrap_or_default();
     let newest = rows.newest("asset", &asset)?;

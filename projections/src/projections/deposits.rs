@@ -80,21 +80,21 @@ pub static DEPOSITS: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Deposit(id), Event::Deposit(event)) = (happened.stream, happened.event) else {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let set_state = |state: &str, changes: Value| {
         rows.update(&[&id], changes)?;
-        rows.update(&[&id], json!({ "state": state, "changed_at": happened.time }))
+        rows.update(&[&id], json!({ "state": state, "changed_at": logged.time }))
     };
     match event {
         E::DepositSeen(seen) => rows.insert(json!({
-            "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
+            "deposit": id, "seen_at": logged.time, "wallet": seen.wallet,
             "account": seen.account, "address": seen.address, "asset": seen.asset,
             "amount": seen.amount, "origin": seen.origin, "locator": seen.locator,
             "block_height": seen.block.height, "block_hash": seen.block.hash,
-            "state": "confirming", "changed_at": happened.time,
+            "state": "confirming", "changed_at": logged.time,
         })),
         E::QueuedForScreening(queued) => {
             set_state("pending_screening", json!({ "confirmations": queued.confirmations }))
@@ -114,7 +114,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         ),
     }?;
     if let E::DepositSeen(seen) | E::SeenAgain(SeenAgain { seen }) = event {
-        let priced = valuation(rows, seen.asset, seen.amount, happened.time)?;
+        let priced = valuation(rows, seen.asset, seen.amount, logged.time)?;
         rows.update(&[&id], value_columns(priced.as_ref()))?;
         rows.update(&[&id], json!({ "source_addresses": seen.source_addresses }))?;
     }

@@ -43,11 +43,11 @@ pub static DESTINATIONS: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Some((policy, ..)) = super::policies::new_policy(happened.event) {
-        return follow_policy(rows, policy, happened.time);
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((policy, ..)) = super::policies::new_policy(logged.event) {
+        return follow_policy(rows, policy, logged.time);
     }
-    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+    let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     if let TransferEvent::Confirmed(confirmed) = event {

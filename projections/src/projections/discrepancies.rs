@@ -34,24 +34,24 @@ pub static DISCREPANCIES: Projection = Projection {
         )
         .optional(),
     ],
-    apply: |rows, happened| {
-        let Event::Reconciliation(event) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::Reconciliation(event) = logged.event else { return Ok(()) };
         match event {
             ReconciliationEvent::DiscrepancyFound(discrepancy) => rows.insert(json!({
-                "discrepancy": discrepancy.discrepancy, "found_at": happened.time,
+                "discrepancy": discrepancy.discrepancy, "found_at": logged.time,
                 "about": discrepancy.kind.about().to_string(), "kind": discrepancy.kind,
                 "owner": discrepancy.owner,
             })),
             ReconciliationEvent::DiscrepancyResolved(resolved) => rows.update(
                 &[&resolved.discrepancy],
                 json!({
-                    "resolved_at": happened.time, "resolved_by": resolved.user,
+                    "resolved_at": logged.time, "resolved_by": resolved.user,
                     "reason": resolved.reason,
                 }),
             ),
             ReconciliationEvent::DiscrepancyCredited(credited) => rows.update(
                 &[&credited.discrepancy],
-                json!({ "resolved_at": happened.time, "proposal": credited.proposal }),
+                json!({ "resolved_at": logged.time, "proposal": credited.proposal }),
             ),
             ReconciliationEvent::Observed(_) => Ok(()),
         }

@@ -29,11 +29,11 @@ pub static ENTRIES: Projection = Projection {
         ),
         Column::hash("leaf", "The entry's hash in the log's Merkle tree (SHA-256)."),
     ],
-    apply: |rows, happened| {
+    apply: |rows, logged| {
         rows.insert(json!({
-            "number": happened.number, "time": happened.time,
-            "command": command_name(happened.command), "stream": happened.stream.to_string(), "kind": happened.event.kind(),
-            "actor": happened.actor, "leaf": happened.head.leaf,
+            "number": logged.number, "time": logged.time,
+            "command": command_name(logged.command), "stream": logged.stream.to_string(), "kind": logged.event.kind(),
+            "actor": logged.actor, "leaf": logged.head.leaf,
         }))
     },
 };

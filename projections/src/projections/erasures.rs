@@ -42,8 +42,8 @@ pub static ERASURES: Projection = Projection {
         )
         .optional(),
     ],
-    apply: |rows, happened| {
-        let Event::Subject(event) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::Subject(event) = logged.event else { return Ok(()) };
         rows.insert(match event {
             SubjectEvent::Erased(Erased { subject, purposes, reason, final_by, signed }) => {
                 let purposes: Vec<_> = purposes.iter().map(|purpose| purpose.name()).collect();

@@ -27,18 +27,18 @@ pub static FREEZES: Projection = Projection {
         Column::time("lifted_at", "When the freeze was lifted.").optional(),
         Column::id("proposal", "The proposal by which a quorum lifted the freeze.").optional(),
     ],
-    apply: |rows, happened| {
-        let Event::Freeze(event) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::Freeze(event) = logged.event else { return Ok(()) };
         match event {
             FreezeEvent::Set(set) => rows.insert(json!({
-                "freeze": set.freeze, "set_at": happened.time, "state": "in_force",
+                "freeze": set.freeze, "set_at": logged.time, "state": "in_force",
                 "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
                 "reason": set.reason,
             })),
             FreezeEvent::Lifted(lifted) => rows.update(
                 &[&lifted.freeze],
                 json!({
-                    "state": "lifted", "lifted_at": happened.time, "proposal": lifted.proposal,
+                    "state": "lifted", "lifted_at": logged.time, "proposal": lifted.proposal,
                 }),
             ),
         }

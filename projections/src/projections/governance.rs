@@ -37,23 +37,23 @@ pub static GOVERNANCE: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = logged.event
         && let UserChange::ChangeBuilds { builds } = &changed.change
     {
         // The table has one row, whose key this event doesn't name.
         rows.db().execute("UPDATE governance SET builds = ?", [json!(builds).to_string()])?;
     }
-    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = logged.event
         && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
     {
         rows.db().execute("UPDATE governance SET protocol_version = ?", [protocol_version])?;
     }
-    let Event::Governance(GovernanceEvent::Initialized(initialized)) = happened.event else {
+    let Event::Governance(GovernanceEvent::Initialized(initialized)) = logged.event else {
         return Ok(());
     };
     rows.insert(json!({
-        "genesis": happened.head.leaf, "initialized_at": happened.time, "governance": initialized.governance,
+        "genesis": logged.head.leaf, "initialized_at": logged.time, "governance": initialized.governance,
         "builds": {}, "protocol_version": initialized.governance.protocol_version,
     }))
 }

@@ -133,24 +133,24 @@ pub static KEY_BACKUP_HISTORY: Projection = Projection {
     apply: |_, _| Ok(()),
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Key(id), Event::Key(event)) = (happened.stream, happened.event) else {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Key(id), Event::Key(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     // Also changes `changed_at`.
     let set = |changes: Value| {
-        rows.update(&[&id], json!({ "changed_at": happened.time }))?;
+        rows.update(&[&id], json!({ "changed_at": logged.time }))?;
         rows.update(&[&id], changes)
     };
     let end_change = |reason: Value| json!({ "change": Value::Null, "change_reason": reason });
     match event {
         E::CeremonyRequested(requested) => rows.insert(json!({
-            "key": requested.plan.key, "requested_at": happened.time,
+            "key": requested.plan.key, "requested_at": logged.time,
             "protocol": requested.plan.protocol.name(),
             "threshold": requested.plan.threshold, "participants": requested.plan.participants,
             "proposal": requested.proposal, "initiator": requested.initiator, "state": "awaiting_approval",
             "epoch": 1,
-            "proof": "awaited", "changed_at": happened.time,
+            "proof": "awaited", "changed_at": logged.time,
         })),
         E::CeremonyApproved(_) => set(json!({ "state": "generating" })),
         E::CeremonyFailed(failed) => set(json!({ "state": "failed", "reason": failed.reason })),
@@ -202,8 +202,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     }
 }
 
-fn apply_step(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (id, signer, step) = match (happened.stream, happened.event) {
+fn apply_step(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (id, signer, step) = match (logged.stream, logged.event) {
         (Stream::Key(id), Event::Key(E::RoundPublished(round))) => (id, round.signer, "round"),
         (Stream::Key(id), Event::Key(E::Confirmed(share))) => (id, share.signer, "confirmed"),
         (Stream::Key(id), Event::Key(E::EpochConfirmed(share))) => {
@@ -211,11 +211,11 @@ fn apply_step(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
         }
         _ => return Ok(()),
     };
-    rows.insert(json!({ "key": id, "taken_at": happened.time, "signer": signer, "step": step }))
+    rows.insert(json!({ "key": id, "taken_at": logged.time, "signer": signer, "step": step }))
 }
 
-fn apply_backup(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    match (happened.stream, happened.event) {
+fn apply_backup(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    match (logged.stream, logged.event) {
         (Stream::Key(id), Event::Key(E::BackedUp(backup))) => {
             // The projection only has the newest backup of each signer's share.
             rows.take(&[&id, &backup.signer])?;

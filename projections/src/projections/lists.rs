@@ -22,8 +22,8 @@ pub static LISTS: Projection = Projection {
         Column::integer("remaining_changes", "Changes of the same file that later entries have."),
         Column::hash("sha256", "The file's SHA-256."),
     ],
-    apply: |rows, happened| {
-        let Event::List(ListEvent::ListRead(read)) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::List(ListEvent::ListRead(read)) = logged.event else { return Ok(()) };
         rows.insert(json!({
             "read_at": read.signed.at, "list": read.list, "published": read.published,
             "entries": read.entries, "added": read.added.len(), "removed": read.removed.len(),

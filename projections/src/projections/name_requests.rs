@@ -17,14 +17,14 @@ pub static NAME_REQUESTS: Projection = Projection {
         Column::id("requested_by", "The user or service account that asked."),
         Column::text("reason", "case 2026/117", "Why they asked."),
     ],
-    apply: |rows, happened| {
+    apply: |rows, logged| {
         let (Stream::Account(id), Event::Account(AccountEvent::NameRequested(requested))) =
-            (happened.stream, happened.event)
+            (logged.stream, logged.event)
         else {
             return Ok(());
         };
         rows.insert(json!({
-            "account": id, "requested_at": happened.time, "requested_by": requested.user,
+            "account": id, "requested_at": logged.time, "requested_by": requested.user,
             "reason": requested.reason,
         }))
     },

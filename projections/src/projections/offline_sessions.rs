@@ -46,8 +46,8 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
         )
         .with_reasons_at(&["reason"]),
     ],
-    apply: |rows, happened| {
-        let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = happened.event
+    apply: |rows, logged| {
+        let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = logged.event
         else {
             return Ok(());
         };
@@ -56,7 +56,7 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
             previous_offline_session.map(|offline_session| offline_session.get("seal").clone());
         rows.insert(json!({
             "signer": completed_session.signer, "number": completed_session.number, "completed_at": completed_session.at,
-            "recorded_at": happened.time, "custodians": completed_session.custodians,
+            "recorded_at": logged.time, "custodians": completed_session.custodians,
             "log_position": completed_session.head.position, "seal": completed_session.seal,
             "seal_before": previous_seal.filter(|seal| *seal != json!(completed_session.seal)),
             "signed": signed(completed_session), "refused": refused(completed_session),

@@ -19,10 +19,10 @@ pub static POLICIES: Projection = Projection {
         Column::id("officer", "The officer who tightened the policy, which needs no quorum.")
             .optional(),
     ],
-    apply: |rows, happened| {
-        let Some((policy, proposal, officer)) = new_policy(happened.event) else { return Ok(()) };
+    apply: |rows, logged| {
+        let Some((policy, proposal, officer)) = new_policy(logged.event) else { return Ok(()) };
         rows.insert(json!({
-            "version": policy.version, "in_force_since": happened.time, "policy": policy,
+            "version": policy.version, "in_force_since": logged.time, "policy": policy,
             "proposal": proposal, "officer": officer,
         }))
     },

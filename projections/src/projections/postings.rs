@@ -63,8 +63,8 @@ pub static POSTINGS: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Account(id), Event::Account(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let (entries, cause) = if let AccountEvent::Posted(posted) = event {
@@ -80,7 +80,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     let overflow = || ApplyError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
     let row = json!({
-        "number": happened.number, "account": id, "asset": account.get("asset"), "time": happened.time,
+        "number": logged.number, "account": id, "asset": account.get("asset"), "time": logged.time,
         "received": received, "paid": paid, "fee": fee,
         "balance": account.get("total"), "overdraft": account.get("overdraft"),
     });

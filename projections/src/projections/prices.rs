@@ -38,10 +38,10 @@ pub static PRICES: Projection = Projection {
         ),
         Column::time("at", "When the asset had this price, by the clock of the price's source."),
     ],
-    apply: |rows, happened| {
-        let Event::Price(PriceEvent::Quoted(quoted)) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::Price(PriceEvent::Quoted(quoted)) = logged.event else { return Ok(()) };
         rows.insert(json!({
-            "recorded_at": happened.time, "asset": quoted.asset, "currency": quoted.currency,
+            "recorded_at": logged.time, "asset": quoted.asset, "currency": quoted.currency,
             "minor_units": quoted.minor_units, "at": quoted.at,
         }))
     },

@@ -140,24 +140,24 @@ pub static VOTES: Projection = Projection {
     apply: apply_vote,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Proposal(id), Event::Proposal(event)) = (happened.stream, happened.event) else {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Proposal(id), Event::Proposal(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let close = |state: &str, reason: Value| {
-        let closed = json!({ "state": state, "reason": reason, "changed_at": happened.time });
+        let closed = json!({ "state": state, "reason": reason, "changed_at": logged.time });
         rows.update(&[&id], closed)
     };
     match event {
         E::Opened(opened) => {
             let row = json!({
-                "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
+                "proposal": id, "leaf": logged.head.leaf, "opened_at": logged.time,
                 "kind": opened.subject.name(), "subject": shortened(&opened.subject), "initiator": opened.initiator,
                 "book_transfer": book_transfer_size(rows, &opened.subject)?,
                 "policy_version": opened.policy_version,
                 "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.users(),
                 "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
-                "state": "open", "changed_at": happened.time,
+                "state": "open", "changed_at": logged.time,
             });
             rows.insert(joined(row, subject_columns(rows, &opened.subject)?))
         }
@@ -222,11 +222,11 @@ fn book_transfer_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, Apply
     Ok(json!({ "accounts": book_transfer.accounts(), "sums": sums }))
 }
 
-fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Proposal(id), Event::Proposal(event)) = (happened.stream, happened.event) else {
+fn apply_vote(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Proposal(id), Event::Proposal(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
-    let bulk_size = if let Command::BulkApprove { proposals, .. } = happened.command {
+    let bulk_size = if let Command::BulkApprove { proposals, .. } = logged.command {
         Some(proposals.len())
     } else {
         None
@@ -237,13 +237,13 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
                   key: &Bytes,
                   signature: &Bytes| {
         rows.insert(json!({
-            "proposal": id, "voted_at": happened.time, "vote": vote, "approver": approver,
+            "proposal": id, "voted_at": logged.time, "vote": vote, "approver": approver,
             "auto_approver": auto_approver, "key": key, "signature": signature, "bulk_size": bulk_size,
         }))
     };
     if let E::Approved(approved @ Approved { approver, auto_approver, key, .. }) = event {
         let unsigned = || ApplyError::Misfit("an approval has no signature".to_owned());
-        let evidence = approved.evidence_in(happened.command).ok_or_else(unsigned)?;
+        let evidence = approved.evidence_in(logged.command).ok_or_else(unsigned)?;
         insert("approve", *approver, *auto_approver, key, evidence.signature())
     } else if let E::RejectionRecorded(RejectionRecorded {
         approver,

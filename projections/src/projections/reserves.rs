@@ -39,11 +39,11 @@ pub static RESERVES: Projection = Projection {
         .optional(),
         Column::hash("root", "The hash to which every client's file leads.").optional(),
     ],
-    apply: |rows, happened| {
-        let Event::Reserves(event) = happened.event else { return Ok(()) };
+    apply: |rows, logged| {
+        let Event::Reserves(event) = logged.event else { return Ok(()) };
         match event {
             ReservesEvent::Opened(opened) => rows.insert(json!({
-                "epoch": opened.epoch, "opened_at": happened.time, "proposal": opened.proposal,
+                "epoch": opened.epoch, "opened_at": logged.time, "proposal": opened.proposal,
                 "state": "open",
             })),
             ReservesEvent::Committed(committed) => {
@@ -56,16 +56,16 @@ pub static RESERVES: Projection = Projection {
             ReservesEvent::Sealed(sealed) => rows.update(
                 &[&sealed.epoch],
                 json!({
-                    "state": "sealed", "closed_at": happened.time, "closed_by": sealed.user,
-                    "closed_entry": happened.head.position,
+                    "state": "sealed", "closed_at": logged.time, "closed_by": sealed.user,
+                    "closed_entry": logged.head.position,
                     "totals": sealed.totals, "root": sealed.root,
                 }),
             ),
             ReservesEvent::Aborted(aborted) => rows.update(
                 &[&aborted.epoch],
                 json!({
-                    "state": "aborted", "closed_at": happened.time, "closed_by": aborted.user,
-                    "closed_entry": happened.head.position,
+                    "state": "aborted", "closed_at": logged.time, "closed_by": aborted.user,
+                    "closed_entry": logged.head.position,
                     "reason": aborted.reason,
                 }),
             ),
@@ -93,12 +93,12 @@ pub static RESERVE_REMARKS: Projection = Projection {
         .filterable(),
         Column::text("reason", "Derived with strongroom-replay.", "More about it."),
     ],
-    apply: |rows, happened| {
-        let Event::Reserves(ReservesEvent::Remarked(remarked)) = happened.event else {
+    apply: |rows, logged| {
+        let Event::Reserves(ReservesEvent::Remarked(remarked)) = logged.event else {
             return Ok(());
         };
         rows.insert(json!({
-            "epoch": remarked.epoch, "remarked_at": happened.time, "remarked_by": remarked.user,
+            "epoch": remarked.epoch, "remarked_at": logged.time, "remarked_by": remarked.user,
             "remark": remarked.remark, "reason": remarked.reason,
         }))
     },

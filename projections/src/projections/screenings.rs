@@ -59,8 +59,8 @@ pub static SCREENINGS: Projection = Projection {
         Column::id("proposal", "The proposal by which compliance officers gave the result.")
             .optional(),
     ],
-    apply: |rows, happened| {
-        let Event::Screening(ScreeningEvent::ScreeningResult(result)) = happened.event else {
+    apply: |rows, logged| {
+        let Event::Screening(ScreeningEvent::ScreeningResult(result)) = logged.event else {
             return Ok(());
         };
         let none = || Value::Null;
@@ -74,7 +74,7 @@ pub static SCREENINGS: Projection = Projection {
             ScreeningAuthor::Officers { proposal } => (Value::Null, json!(proposal)),
         };
         rows.insert(json!({
-            "recorded_at": happened.time, "transaction": transaction, "deposit": deposit,
+            "recorded_at": logged.time, "transaction": transaction, "deposit": deposit,
             "address": address, "client": client, "checked": result.check,
             "verdict": result.verdict.name(),
             "waits_for": result.verdict.party().map(Party::name),

@@ -83,27 +83,27 @@ pub static SIGNERS: Projection = Projection {
     apply,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = happened.event {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = logged.event {
         return match &changed.change {
             SignerChange::Retire { signer } => rows.update(&[signer], json!({ "retired": true })),
             // The same entry has `Enrolled`, which adds the row.
             SignerChange::Enroll(_) => Ok(()),
         };
     }
-    if let Some((LabelTarget::Signer(id), label)) = happened.new_label() {
+    if let Some((LabelTarget::Signer(id), label)) = logged.new_label() {
         return rows.update(&[&id], label);
     }
-    let (Stream::Signer(id), Event::Signer(event)) = (happened.stream, happened.event) else {
+    let (Stream::Signer(id), Event::Signer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let set_state = |state: &str, reason: Value| {
-        let change = json!({ "state": state, "reason": reason, "changed_at": happened.time });
+        let change = json!({ "state": state, "reason": reason, "changed_at": logged.time });
         rows.update(&[&id], change)
     };
     let quarantine = |officer: Value, reason: Value| {
         let change = json!({
-            "quarantined_by": officer, "quarantined_reason": reason, "changed_at": happened.time,
+            "quarantined_by": officer, "quarantined_reason": reason, "changed_at": logged.time,
         });
         rows.update(&[&id], change)
     };
@@ -113,7 +113,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             "hsm": enrolled.running.as_ref().and_then(|running| running.hsm.as_ref()),
             "signer": id, "identity_key": enrolled.identity_key,
             "offline": enrolled.offline, "state": "enrolled",
-            "retired": false, "changed_at": happened.time,
+            "retired": false, "changed_at": logged.time,
         })),
         E::Reached(reached) => {
             set_running(rows, id, &reached.report.running)?;

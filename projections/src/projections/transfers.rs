@@ -237,39 +237,39 @@ pub static PARTIAL_SIGNATURES: Projection = Projection {
     apply: apply_partial_signature,
 };
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Event::Proposal(ProposalEvent::Opened(opened)) = happened.event
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Event::Proposal(ProposalEvent::Opened(opened)) = logged.event
         && let Subject::Transfer(ProposedTransfer { intent, known_as, .. }) = &opened.subject
     {
         return rows.update(&[&intent.transfer], json!({ "destination_label": known_as }));
     }
-    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+    let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let set = |changes: Value| rows.update(&[&id], changes);
     let set_state = |state: &str, changes: Value| {
-        set(joined(changes, json!({ "state": state, "changed_at": happened.time })))
+        set(joined(changes, json!({ "state": state, "changed_at": logged.time })))
     };
     match event {
-        E::Requested(requested) => insert_payment(rows, happened, requested),
+        E::Requested(requested) => insert_payment(rows, logged, requested),
         // An internal transfer needs no approval of its own, because a quorum has already limited
         // all of them.
         E::InternalRequested(requested) => {
             let decision =
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
             let intent = &requested.intent;
-            let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
+            let priced = valuation(rows, intent.asset, intent.amount, logged.time)?;
             let own_columns = json!({
-                "decision": decision, "delay_s": 0, "state": "approved", "approved_at": happened.time,
+                "decision": decision, "delay_s": 0, "state": "approved", "approved_at": logged.time,
                 "allows": requested.internal.allows,
             });
-            rows.insert(joined(common_columns(happened, intent, priced.as_ref()), own_columns))
+            rows.insert(joined(common_columns(logged, intent, priced.as_ref()), own_columns))
         }
-        E::BatchFormed(formed) => insert_batch(rows, happened, formed),
+        E::BatchFormed(formed) => insert_batch(rows, logged, formed),
         E::Batched(batched) => set(json!({ "batch": batched.batch })),
         E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
         E::Cleared(_) => set_state("awaiting_approval", json!({})),
-        E::Approved(_) => set_state("approved", json!({ "approved_at": happened.time })),
+        E::Approved(_) => set_state("approved", json!({ "approved_at": logged.time })),
         E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             set_state("signing", json!({ "attempt": attempt.attempt }))
         }
@@ -317,7 +317,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
 
 fn insert_payment(
     rows: &Rows<'_>,
-    happened: &LoggedEvent<'_>,
+    logged: &LoggedEvent<'_>,
     requested: &Requested,
 ) -> Result<(), ApplyError> {
     let Requested { intent, initiator, decision, .. } = requested;
@@ -327,41 +327,37 @@ fn insert_payment(
         "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,
     });
-    rows.insert(joined(common_columns(happened, intent, decision.priced.as_ref()), own_columns))
+    rows.insert(joined(common_columns(logged, intent, decision.priced.as_ref()), own_columns))
 }
 
 /// A batch has no value of its own, because that of its members would count twice.
 fn insert_batch(
     rows: &Rows<'_>,
-    happened: &LoggedEvent<'_>,
+    logged: &LoggedEvent<'_>,
     formed: &BatchFormed,
 ) -> Result<(), ApplyError> {
     let intent = &formed.intent;
     let members: Vec<_> = formed.withdrawals.iter().map(|withdrawal| withdrawal.transfer).collect();
     let own_columns = json!({
         "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
-        "state": "approved", "approved_at": happened.time,
+        "state": "approved", "approved_at": logged.time,
     });
-    rows.insert(joined(common_columns(happened, intent, None), own_columns))
+    rows.insert(joined(common_columns(logged, intent, None), own_columns))
 }
 
 /// The columns that a payment and an internal transfer between our wallets have in common.
-fn common_columns(
-    happened: &LoggedEvent<'_>,
-    intent: &Intent,
-    priced: Option<&Valuation>,
-) -> Value {
+fn common_columns(logged: &LoggedEvent<'_>, intent: &Intent, priced: Option<&Valuation>) -> Value {
     let call = intent
         .call
         .as_ref()
         .map(|call| json!({ "function": call.function, "values": call.values }));
     let columns = json!({
-        "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
+        "transaction": intent.transfer, "requested_at": logged.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "external_id": intent.external_id, "order_date": intent.order_date(),
         "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
-        "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,
+        "max_fee": intent.max_fee, "changed_at": logged.time, "call": call,
     });
     joined(columns, value_columns(priced))
 }
@@ -380,20 +376,20 @@ fn in_block(
     })
 }
 
-fn apply_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+fn apply_attempt(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
     let authorize = |attempt: &AttemptAuthorized, purpose: &str| {
         rows.insert(json!({
-            "transaction": id, "attempt": attempt.attempt, "authorized_at": happened.time,
+            "transaction": id, "attempt": attempt.attempt, "authorized_at": logged.time,
             "purpose": purpose, "unsigned": attempt.unsigned, "fee": attempt.fee,
             "key": attempt.key, "signers": attempt.signers,
         }))
     };
     let add_signed = |attempt: u32, raw: &Bytes, transaction: &Txid| {
         let signed = json!({
-            "raw": raw, "txid": transaction, "signed_at": happened.time,
+            "raw": raw, "txid": transaction, "signed_at": logged.time,
         });
         rows.update(&[&id, &attempt], signed)
     };
@@ -409,7 +405,7 @@ fn apply_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), Appl
     } else if let E::AttemptFound(attempt) = event {
         add_signed(attempt.attempt, &attempt.raw, &attempt.transaction)
     } else if let E::AttemptBroadcast(broadcast) = event {
-        rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": happened.time }))
+        rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": logged.time }))
     } else if let E::Unbatched(_) = event {
         // These were copies of its batch's attempts. Its own begin with the number 1 again.
         rows.db().execute("DELETE FROM attempts WHERE [transaction] = ?1", [id.to_string()])?;
@@ -419,26 +415,26 @@ fn apply_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), Appl
     }
 }
 
-fn apply_refusal(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+fn apply_refusal(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Transfer(id), Event::Transfer(E::AttemptRefused(refused))) =
-        (happened.stream, happened.event)
+        (logged.stream, logged.event)
     else {
         return Ok(());
     };
     rows.insert(json!({
-        "transaction": id, "refused_at": happened.time, "attempt": refused.attempt,
+        "transaction": id, "refused_at": logged.time, "attempt": refused.attempt,
         "signer": refused.signer, "code": refused.code, "reason": refused.reason,
     }))
 }
 
-fn apply_partial_signature(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+fn apply_partial_signature(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Transfer(id), Event::Transfer(E::PartiallySigned(signed))) =
-        (happened.stream, happened.event)
+        (logged.stream, logged.event)
     else {
         return Ok(());
     };
     rows.insert(json!({
-        "transaction": id, "signed_at": happened.time, "attempt": signed.attempt,
+        "transaction": id, "signed_at": logged.time, "attempt": signed.attempt,
         "place": signed.place,
     }))
 }

@@ -64,8 +64,8 @@ pub static HOLDINGS: Projection = Projection {
         Column::asset("asset", "What is held: a network and a currency on it."),
         Column::object("custody", SIDES, "How much is held: debits minus credits."),
     ],
-    apply: |rows, happened| {
-        let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+    apply: |rows, logged| {
+        let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
         book_custody(rows, asset, entries)
     },
 };
@@ -128,13 +128,13 @@ const BEYOND_GAP: &str = "branch = 'deposit' AND number >= 20 AND NOT EXISTS (
 
 const _: () = assert!(GAP_LIMIT == 20, "BEYOND_GAP and the description contain this number");
 
-fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Some((LabelTarget::Wallet(id), label)) = happened.new_label() {
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((LabelTarget::Wallet(id), label)) = logged.new_label() {
         return rows.update(&[&id], label);
     }
-    match (happened.stream, happened.event) {
+    match (logged.stream, logged.event) {
         (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => rows.insert(json!({
-            "wallet": id, "created_at": happened.time, "network": created.network, "key": created.key,
+            "wallet": id, "created_at": logged.time, "network": created.network, "key": created.key,
             "tier": created.tier, "fees": { "debits": "0", "credits": "0" }, "address_count": 0,
         })),
         (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(_))) => {
@@ -168,9 +168,9 @@ pub(super) fn journal_entries(event: &Event) -> Option<(Asset, &[JournalEntry])>
     }
 }
 
-fn apply_address(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+fn apply_address(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
-        (happened.stream, happened.event)
+        (logged.stream, logged.event)
     else {
         return Ok(());
     };
@@ -179,7 +179,7 @@ fn apply_address(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), Appl
         Branch::Change => "change",
     };
     rows.insert(json!({
-        "wallet": id, "derived_at": happened.time, "address": derived.address, "branch": branch,
+        "wallet": id, "derived_at": logged.time, "address": derived.address, "branch": branch,
         "number": derived.path.index, "path": derived.path.to_string(), "account": derived.account,
     }))
 }

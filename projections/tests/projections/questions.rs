@@ -282,7 +282,7 @@ async fn lists_are_paged_both_ways_without_holes() {
     let mut events = Vec::new();
     for recorded in &ledger.history {
         let position = recorded.head.position.get();
-        events.extend(recorded.each().map(|happened| (position, json!(happened.number))));
+        events.extend(recorded.each().map(|logged| (position, json!(logged.number))));
     }
     for newest_first in [false, true] {
         let mut page = Page { limit: 7, after: None, newest_first };

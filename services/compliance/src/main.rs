@@ -7,5 +7,5 @@ use strongroom_cli::{explain_refusal, run_main};
 use strongroom_compliance::ComplianceCommand;
 
 fn main() -> ExitCode {
-    run_main(|say| ComplianceCommand::parse().run(say).map_err(explain_refusal))
+    run_main(|stdout| ComplianceCommand::parse().run(stdout).map_err(explain_refusal))
 }

@@ -148,11 +148,11 @@ impl Command {
             Self::Receipt { entry, place } => {
                 let receipt =
                     receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
-                say(receipt.to_string().as_bytes())
+                write_output(receipt.to_string().as_bytes())
             }
             Self::AskName { account, reason, login } => {
                 let position = ask_name(&login.open()?, account, &reason)?;
-                say(format!("The request is entry {position} of the log.\n").as_bytes())
+                write_output(format!("The request is entry {position} of the log.\n").as_bytes())
             }
         }
     }
@@ -172,7 +172,7 @@ fn ask_name(server: &Client, account: AccountId, reason: &str) -> Result<u64, Lo
 }
 
 /// Writes part of the output.
-fn say(text: &[u8]) -> Result<(), LogFinding> {
+fn write_output(text: &[u8]) -> Result<(), LogFinding> {
     let written = io::stdout().write_all(text);
     written.map_err(|error| {
         LogFinding::unreadable(format!("standard output can't be written: {error}"))

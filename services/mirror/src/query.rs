@@ -2,7 +2,7 @@
 
 use crate::{
     database::{Database, failed},
-    note, say,
+    note, write_output,
 };
 use futures::TryStreamExt as _;
 use sqlx::postgres::PgConnection;
@@ -48,7 +48,7 @@ async fn copy(db: &mut PgConnection, sql: &str) -> Result<(), LogFinding> {
     let copy = format!("COPY ({sql}\n) TO STDOUT (FORMAT csv, HEADER)");
     let mut rows = db.copy_out_raw(&copy).await.map_err(|error| failed(&error))?;
     while let Some(part) = rows.try_next().await.map_err(|error| failed(&error))? {
-        say(&part)?;
+        write_output(&part)?;
     }
     Ok(())
 }

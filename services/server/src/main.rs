@@ -12,5 +12,5 @@ use strongroom_server::ServerArguments;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    run_main(|say| ServerArguments::parse().run(say))
+    run_main(|stdout| ServerArguments::parse().run(stdout))
 }

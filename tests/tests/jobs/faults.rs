@@ -181,7 +181,7 @@ impl FaultyLog {
     /// The types of all events after this entry.
     pub(crate) async fn types_after(&self, position: Position) -> Vec<&'static str> {
         let entries = self.entries_after(position).await;
-        entries.iter().flat_map(RecordedEntry::each).map(|happened| happened.event.kind()).collect()
+        entries.iter().flat_map(RecordedEntry::each).map(|logged| logged.event.kind()).collect()
     }
 
     pub(crate) async fn entries_after(&self, position: Position) -> Vec<RecordedEntry> {

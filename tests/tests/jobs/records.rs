@@ -219,7 +219,7 @@ fn place(headers: &str) -> Place {
 async fn places_after(log: &FaultyLog, position: Position) -> Vec<Place> {
     let entries = log.entries_after(position).await;
     let events = entries.iter().flat_map(RecordedEntry::each);
-    events.map(|happened| (happened.head.position.get(), happened.number)).collect()
+    events.map(|logged| (logged.head.position.get(), logged.number)).collect()
 }
 
 /// All events of a log, for one receiver.

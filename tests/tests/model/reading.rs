@@ -92,14 +92,14 @@ impl Reading {
 
     /// Reads one entry.
     pub(crate) fn note(&mut self, recorded: &RecordedEntry) {
-        for happened in recorded.each() {
-            self.note_event(&happened);
+        for logged in recorded.each() {
+            self.note_event(&logged);
         }
     }
 
-    fn note_event(&mut self, happened: &RecordedEvent<'_>) {
-        let fields: Value = serde_json::from_slice(&happened.event.encode().unwrap()).unwrap();
-        let kind = happened.event.kind();
+    fn note_event(&mut self, logged: &RecordedEvent<'_>) {
+        let fields: Value = serde_json::from_slice(&logged.event.encode().unwrap()).unwrap();
+        let kind = logged.event.kind();
         let posted = kind == "account.posted" || kind == "account.hold_posted";
         for entry in fields["entries"].as_array().into_iter().flatten().filter(|_| posted) {
             let amount: u128 = entry["amount"].as_str().unwrap().parse().unwrap();
@@ -114,19 +114,19 @@ impl Reading {
             "freeze.lifted" => self.frozen = false,
             _ => {}
         }
-        if let Stream::Proposal(id) = happened.stream {
+        if let Stream::Proposal(id) = logged.stream {
             if id == cast::proposal(cast::CANCEL_ON_CHAIN) {
-                self.cancellation_proposal.note(kind, &fields, happened.time);
+                self.cancellation_proposal.note(kind, &fields, logged.time);
             }
             for (number, payment) in (0..).zip(&mut self.payments) {
                 if id == cast::proposal(number) {
-                    payment.note(kind, &fields, happened.time);
+                    payment.note(kind, &fields, logged.time);
                 }
             }
         }
-        let position = u16::try_from(happened.head.position.get()).unwrap();
+        let position = u16::try_from(logged.head.position.get()).unwrap();
         for transfer in 0..TRANSFERS {
-            if concerns(happened.stream, &fields, transfer) {
+            if concerns(logged.stream, &fields, transfer) {
                 self.lives[usize::from(transfer)].note(kind, &fields, position);
             }
         }

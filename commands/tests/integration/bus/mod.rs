@@ -87,7 +87,7 @@ async fn a_command_and_its_events_are_one_entry() {
     assert_eq!(last.entry.actor, request.actor.to_string());
     let recorded = strongroom_commands::recorded(last).unwrap();
     assert_eq!(recorded.command, request.command);
-    let kinds: BTreeSet<_> = recorded.each().map(|happened| happened.event.kind()).collect();
+    let kinds: BTreeSet<_> = recorded.each().map(|logged| logged.event.kind()).collect();
     for kind in ["transfer.requested", "account.hold_placed", "proposal.opened"] {
         assert!(kinds.contains(kind), "{kinds:?}");
         assert!(outcome.has(kind));

@@ -44,19 +44,19 @@ pub(super) enum CaseCommand {
 }
 
 impl CaseCommand {
-    pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Attach { case, file, user } => {
                 let store = config.store(Some(&config.log_for(*user)?))?;
                 let cases = Cases { store: &store, user: *user, now: clock::now() };
                 let name = file.file_name().unwrap_or_default().to_string_lossy();
-                say.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
+                stdout.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
             }
-            Self::Export { case, user, out } => export(config, *case, *user, out, say),
+            Self::Export { case, user, out } => export(config, *case, *user, out, stdout),
             Self::CheckAccessLog => {
                 let store = config.store(None)?;
                 let days = config.log_copy()?.read(|state| store.check_access_log(state))?;
-                say.json(&json!({ "days": days }))
+                stdout.json(&json!({ "days": days }))
             }
         }
     }
@@ -67,7 +67,7 @@ fn export(
     case_id: Uuid,
     user: UserId,
     out: &Path,
-    say: &mut CliOutput<'_>,
+    stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let store = config.store(Some(&config.log_for(user)?))?;
     let private_store = &store.private;
@@ -92,5 +92,5 @@ fn export(
 
     // Written last, so a directory without it isn't complete: delete it and start again.
     write_file("case.json", &serde_json::to_vec_pretty(&case)?)?;
-    say.json(&json!({ "subjects": client.len() }))
+    stdout.json(&json!({ "subjects": client.len() }))
 }

@@ -59,16 +59,16 @@ enum ListsCommand {
 }
 
 impl ComplianceCommand {
-    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = || Config::read(&self.config);
         match &self.topic {
             ComplianceTopic::Serve => serve(&config()?),
-            ComplianceTopic::Data(data) => data.run(&self.config, say),
-            ComplianceTopic::Travel(travel) => travel.run(&config()?, say),
-            ComplianceTopic::Case(case) => case.run(&config()?, say),
+            ComplianceTopic::Data(data) => data.run(&self.config, stdout),
+            ComplianceTopic::Travel(travel) => travel.run(&config()?, stdout),
+            ComplianceTopic::Case(case) => case.run(&config()?, stdout),
             ComplianceTopic::Lists(ListsCommand::Import { list, file }) => {
                 let read = import(&config()?.lists()?, list, &read_file(file)?)?;
-                say.json(&json!({
+                stdout.json(&json!({
                     "sha256": read.sha256, "published": read.published,
                     "entries": read.entries.len(), "addresses": read.addresses().len(),
                     "partly_read": read.partial(),

@@ -123,13 +123,13 @@ fn purpose(text: &str) -> Result<Purpose> {
 }
 
 impl DataCommand {
-    pub(super) fn run(&self, config_file: &Path, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, config_file: &Path, stdout: &mut CliOutput<'_>) -> Result<()> {
         // Officers sign on their own computers, which don't have this file.
         let config = || Config::read(config_file);
         match self {
-            Self::Add(add) => add.run(&config()?, say),
-            Self::Names { subject, user } => names(&config()?, *subject, *user, say),
-            Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, say),
+            Self::Add(add) => add.run(&config()?, stdout),
+            Self::Names { subject, user } => names(&config()?, *subject, *user, stdout),
+            Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, stdout),
             Self::Erase { subject, law } => {
                 let store = config()?.store(None)?;
                 ensure!(
@@ -137,17 +137,17 @@ impl DataCommand {
                     "there is no data of {subject}"
                 );
                 request_erasure(&store, *subject, law)?;
-                say.text("the server erases it within a minute\n")
+                stdout.text("the server erases it within a minute\n")
             }
-            Self::Sign(sign) => sign.run(say),
-            Self::Execute(execute) => execute.run(&config()?, say),
-            Self::CheckBackup { backup } => check(&config()?, backup, say),
+            Self::Sign(sign) => sign.run(stdout),
+            Self::Execute(execute) => execute.run(&config()?, stdout),
+            Self::CheckBackup { backup } => check(&config()?, backup, stdout),
         }
     }
 }
 
 impl Add {
-    fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
         let subject = self.subject.unwrap_or_else(|| self.client.into());
         let now = clock::now();
         let purpose = self.purpose;
@@ -164,7 +164,7 @@ impl Add {
         if record.head.kind == Kind::Person {
             compare_names(&store, subject)?;
         }
-        say.json(&json!({ "subject": subject, "record": commitment }))
+        stdout.json(&json!({ "subject": subject, "record": commitment }))
     }
 }
 
@@ -174,14 +174,14 @@ fn names(
     config: &Config,
     subject: SubjectId,
     reader: UserId,
-    say: &mut CliOutput<'_>,
+    stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let store = config.store(Some(&log_copy))?;
     store.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
     let (known_as, similar) =
         NameIndex::new(log_copy, config.lists()?).compare(&store.private, subject)?;
-    say.json(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
+    stdout.json(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
 }
 
 /// Reads the log first, because it knows until when data is kept.
@@ -190,7 +190,7 @@ fn export(
     subject: SubjectId,
     reader: UserId,
     out: &Path,
-    say: &mut CliOutput<'_>,
+    stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let store = config.store(Some(&log_copy))?;
@@ -209,16 +209,16 @@ fn export(
         purposes.filter(|purpose| *purpose != Purpose::Case).map(describe).collect()
     });
     let records = store.private.export(subject, &kept, out)?;
-    say.json(&json!({ "subject": subject, "records": records }))
+    stdout.json(&json!({ "subject": subject, "records": records }))
 }
 
 impl Sign {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let order: OfficerDirective = read_json(&self.order)?;
         let config = self.user_config.read()?;
         let user = config.user_id()?;
         let text = order.text(self.log, user);
-        say.text(&text)?;
+        stdout.text(&text)?;
         let key = config.approval_key()?;
         let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
@@ -229,7 +229,7 @@ impl Sign {
 }
 
 impl Execute {
-    fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
         let order: OfficerDirective = read_json(&self.order)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<Vec<DirectiveSignature>, _>>()?;
@@ -237,13 +237,13 @@ impl Execute {
         let private_store = config.store(Some(&log_copy))?.private;
         let now = clock::now();
         log_copy.read(|state| order.execute(&private_store, state, &signatures, &self.out, now))?;
-        say.text("done\n")
+        stdout.text("done\n")
     }
 }
 
 /// Reads a restored backup with the keys of this server. If all of it is readable, the server needn't keep the keys
 /// that only older backups need. Without them, data erased since can't be read from those backups.
-fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Result<()> {
+fn check(config: &Config, backup: &LogLocation, stdout: &mut CliOutput<'_>) -> Result<()> {
     ensure!(
         *backup != config.private()?,
         "this is the server's own database: name a restored backup"
@@ -254,5 +254,5 @@ fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Resu
     ensure!(subjects > 0, "the backup has no personal data: is it the right database?");
     let day = private_store.day()?;
     backup_was_tested(&config.directory()?, day)?;
-    say.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
+    stdout.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
 }

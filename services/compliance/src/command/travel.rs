@@ -94,20 +94,20 @@ impl ClientAddress {
 }
 
 impl TravelCommand {
-    pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
         let store = config.store(None)?;
         let travel =
             || config.travel_rule.as_ref().context("the configuration has no [travel_rule]");
         match self {
-            Self::Payee(payee) => payee.run(&store, say),
+            Self::Payee(payee) => payee.run(&store, stdout),
             Self::Challenge(owned) => {
                 let text = store.challenge((owned.client, owned.network, &owned.address()?))?;
-                say.text(&format!("{text}\n"))
+                stdout.text(&format!("{text}\n"))
             }
             Self::Prove { client_address: owned, signature } => {
                 let record =
                     store.prove((owned.client, owned.network, &owned.address()?), signature)?;
-                say.json(&json!({ "record": record }))
+                stdout.json(&json!({ "record": record }))
             }
             Self::TestPayment { client_address: owned, asset } => {
                 let from = owned.address()?;
@@ -117,23 +117,24 @@ impl TravelCommand {
                 let amount =
                     store.test_payment((owned.client, owned.network, &from), *asset, decimals)?;
                 let shown = amount.with_decimals(decimals);
-                say.json(&json!({ "from": from, "pay": shown, "asset": asset, "within_s": 3600 }))
+                stdout
+                    .json(&json!({ "from": from, "pay": shown, "asset": asset, "within_s": 3600 }))
             }
             Self::Address(owned) => {
                 let paid = (owned.client, owned.network, &owned.address()?);
                 let travel_address = store.travel_address(paid, &travel()?.host)?;
-                say.json(&json!({ "travel_address": travel_address.to_string() }))
+                stdout.json(&json!({ "travel_address": travel_address.to_string() }))
             }
             Self::Link { transfer } => {
-                say.json(&json!({ "path": store.link(&config.log_copy()?, *transfer)? }))
+                stdout.json(&json!({ "path": store.link(&config.log_copy()?, *transfer)? }))
             }
-            Self::Certificate => certificate(travel()?, say),
+            Self::Certificate => certificate(travel()?, stdout),
         }
     }
 }
 
 impl PayeeArguments {
-    fn run(&self, store: &ComplianceStore, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, store: &ComplianceStore, stdout: &mut CliOutput<'_>) -> Result<()> {
         let client = self.client_address.client;
         let request = PayeeRequest {
             network: self.client_address.network,
@@ -145,12 +146,12 @@ impl PayeeArguments {
         };
         let payee = request.payee(&store.private, client)?;
         let record = store.name(client, payee)?;
-        say.json(&json!({ "record": record }))
+        stdout.json(&json!({ "record": record }))
     }
 }
 
 /// Self-signed, because others only compare its key.
-fn certificate(travel: &TravelConfig, say: &mut CliOutput<'_>) -> Result<()> {
+fn certificate(travel: &TravelConfig, stdout: &mut CliOutput<'_>) -> Result<()> {
     let host = travel.host.split(':').next().unwrap_or_default().to_owned();
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new(vec![host])?.self_signed(&key)?;
@@ -158,7 +159,7 @@ fn certificate(travel: &TravelConfig, say: &mut CliOutput<'_>) -> Result<()> {
     write_durably(&travel.certificate, certificate.pem().as_bytes(), IfExists::Keep)?;
     let tls_identity = TrpClient::new(certificate.pem().as_bytes(), &read_secret(&travel.key)?);
     let tls_key = tls_identity.map_err(failed)?.tls_key();
-    say.json(&json!({
+    stdout.json(&json!({
         "lei": travel.lei, "name": travel.name, "country": travel.country, "host": travel.host,
         "tls_key": tls_key, "form": "2023",
     }))

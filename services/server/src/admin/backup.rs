@@ -48,7 +48,7 @@ pub(super) struct BackUpServer {
 impl BackUpServer {
     /// Files and state are read before the log and written after it. So the backup's checkpoint, scan cursors and webhook
     /// positions are never ahead of its log, not even after a crash, and a directory with another history keeps everything that it has.
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let data = DataDirectory::open(&config.data)?;
         let sealer = Arc::new(data.sealer(&read_secret(&config.passphrase_file)?)?);
@@ -84,7 +84,7 @@ impl BackUpServer {
             Ok(json!({ "backup": self.directory, "added": added, "head": head }))
         })?;
         write_durably(&data.last_backup(), b"", IfExists::Replace)?;
-        say.json(&report)
+        stdout.json(&report)
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) struct RestoreServer {
 
 impl RestoreServer {
     /// Each step only adds what is missing, so after a crash or an error the command can be repeated.
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         self.restore_configuration()?;
         // The directory must exist before the command becomes its owner, which reading the configuration again does.
         make_private_directory(&Config::read(&self.config.config)?.data)?;
@@ -137,7 +137,7 @@ impl RestoreServer {
             }))
         })?;
         add_missing_files(&pin, &config.data)?;
-        say.json(&report)
+        stdout.json(&report)
     }
 
     fn restore_configuration(&self) -> Result<()> {

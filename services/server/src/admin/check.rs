@@ -37,7 +37,7 @@ pub(crate) struct ServerCheck {
 
 /// Prints a line for each check, and counts those that failed.
 struct Checklist<'a, 'b> {
-    say: &'a mut CliOutput<'b>,
+    stdout: &'a mut CliOutput<'b>,
     failures: u32,
 }
 
@@ -54,7 +54,7 @@ impl Checklist<'_, '_> {
     }
 
     fn print(&mut self, subject: &str, result: Result<String>, bad: &str) -> Result<()> {
-        self.say.text(&match result {
+        self.stdout.text(&match result {
             Ok(detail) => format!("ok       {subject}: {detail}\n"),
             Err(error) => format!("{bad:<8} {subject}: {error:#}\n"),
         })
@@ -62,11 +62,11 @@ impl Checklist<'_, '_> {
 }
 
 impl ServerCheck {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         // A child that runs as the server's user could be taken over by that user, with root's terminal.
         let clock = clock();
         let config = self.config.read()?;
-        let mut list = Checklist { say, failures: 0 };
+        let mut list = Checklist { stdout, failures: 0 };
         wait_for(check_all(&config, &mut list))?;
         list.advise("clock", clock)?;
         for (subject, result) in hardening::checks(&config) {

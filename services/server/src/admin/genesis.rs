@@ -74,17 +74,17 @@ pub(crate) struct Apply {
 }
 
 impl GenesisCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Draft(draft) => draft.run(say),
-            Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
-            Self::Apply(apply) => apply.run(say),
+            Self::Draft(draft) => draft.run(stdout),
+            Self::Show { draft } => stdout.text(&read_json::<DraftFile>(draft)?.text()),
+            Self::Apply(apply) => apply.run(stdout),
         }
     }
 }
 
 impl Draft {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         // Root keeps its rights here, because it writes nothing into the data directory, and the enrollment files may be its own.
         let config = Config::read(&self.config.config)?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
@@ -95,7 +95,7 @@ impl Draft {
         let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
         let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        say.json(&json!({
+        stdout.json(&json!({
             "draft": self.out,
             "log": file.governance.log,
             "users": drafted.users,
@@ -105,7 +105,7 @@ impl Draft {
 }
 
 impl Apply {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
@@ -121,7 +121,7 @@ impl Apply {
         // Last, because systemd starts the server when this file appears.
         let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
         write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), IfExists::Replace)?;
-        say.json(&json!({ "genesis": genesis, "pin": pin }))
+        stdout.json(&json!({ "genesis": genesis, "pin": pin }))
     }
 }
 

@@ -30,19 +30,19 @@ pub(crate) enum IdentityCommand {
 }
 
 impl IdentityCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Renew(server) => renew(&server.read()?, say),
-            Self::Reseal { to, server } => reseal(&server.read()?, to, say),
+            Self::Renew(server) => renew(&server.read()?, stdout),
+            Self::Reseal { to, server } => reseal(&server.read()?, to, stdout),
         }
     }
 }
 
 /// Prints what signers' operators pin, and what approvers compare with their approval message.
-fn renew(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+fn renew(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;
-    say.json(&json!({
+    stdout.json(&json!({
         "log_key": identity.log_key,
         "log_key_ml_dsa_44_sha256": Digest::sha256(identity.log_key_ml_dsa_44.as_slice()),
         "tls_public_key": identity.tls_public_key,
@@ -50,9 +50,9 @@ fn renew(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
 }
 
 /// After a crash here, the same command finishes the change.
-fn reseal(config: &Config, new_passphrase_file: &Path, say: &mut CliOutput<'_>) -> Result<()> {
+fn reseal(config: &Config, new_passphrase_file: &Path, stdout: &mut CliOutput<'_>) -> Result<()> {
     let old_key = KeySource::passphrase(&read_secret(&config.passphrase_file)?);
     let new_key = KeySource::passphrase(&read_new_passphrase(new_passphrase_file)?);
     let files = Reseal::begin(&config.data, &old_key, &new_key)?.finish()?;
-    say.json(&json!({ "files": files }))
+    stdout.json(&json!({ "files": files }))
 }

@@ -35,12 +35,12 @@ pub(crate) enum LogCommand {
 }
 
 impl LogCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Copy(copy) => copy.run(say),
-            Self::Export(export) => export.run(say),
-            Self::Recover(recover) => recover.run(say),
-            Self::Rollback(rollback) => rollback.run(say),
+            Self::Copy(copy) => copy.run(stdout),
+            Self::Export(export) => export.run(stdout),
+            Self::Recover(recover) => recover.run(stdout),
+            Self::Rollback(rollback) => rollback.run(stdout),
         }
     }
 }
@@ -71,7 +71,7 @@ pub(crate) struct CopyLog {
 }
 
 impl CopyLog {
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let source_location = log::location(&self.from)?;
         let target_location = log::location(&self.to)?;
         // SQLite creates files beside a log, which the server couldn't open if they were root's.
@@ -89,7 +89,7 @@ impl CopyLog {
             let target = log_backend::open(&target_location, &target_options).await?;
             Ok(copy(source.as_mut(), target.as_ref(), progress("copied")).await?)
         })?;
-        say.json(&json!({
+        stdout.json(&json!({
             "copied": copied.entries,
             "responses": copied.outcomes,
             "head": copied.head,
@@ -108,7 +108,7 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.to)?;
         let mut writer = ExportWriter::new(BufWriter::new(out.file()));
         let show_progress = progress("exported");
@@ -121,7 +121,7 @@ impl Export {
         drop(show_progress);
         writer.finish()?;
         out.finish()?;
-        say.json(&json!({ "export": self.to, "entries": entries }))
+        stdout.json(&json!({ "export": self.to, "entries": entries }))
     }
 }
 
@@ -139,7 +139,7 @@ pub(crate) struct Recover {
 }
 
 impl Recover {
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let directory = DataDirectory::open(&config.data)?;
         let report = wait_for(async {
@@ -156,6 +156,6 @@ impl Recover {
             let recovered = head.position.get().saturating_sub(before);
             Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_RESPONSES }))
         })?;
-        say.json(&report)
+        stdout.json(&report)
     }
 }

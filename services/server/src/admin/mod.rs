@@ -82,11 +82,11 @@ enum Command {
 
 impl ServerArguments {
     /// Runs the command. Its error is a message for the administrator.
-    pub fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         if matches!(self.command, Command::Log(_) | Command::Restore(_)) {
             log_warnings();
         }
-        self.command.run(say).map_err(|error| {
+        self.command.run(stdout).map_err(|error| {
             if error.is::<OpenError>() {
                 anyhow!("can't open the log: {error}")
             } else {
@@ -97,21 +97,21 @@ impl ServerArguments {
 }
 
 impl Command {
-    fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Setup(setup) => setup.run(say),
-            Self::Check(check) => check.run(say),
-            Self::Names(names) => names.run(say),
-            Self::Genesis(genesis) => genesis.run(say),
-            Self::Log(command) => command.run(say),
-            Self::Identity(identity) => identity.run(say),
-            Self::Backup(backup) => backup.run(say),
-            Self::Restore(restore) => restore.run(say),
-            Self::Rescan(rescan) => rescan.run(say),
-            Self::Token(token) => token.run(say),
-            Self::Reserves(reserves) => reserves.run(say),
-            Self::Report(report) => report.run(say),
-            Self::Policy(policy) => policy.run(say),
+            Self::Setup(setup) => setup.run(stdout),
+            Self::Check(check) => check.run(stdout),
+            Self::Names(names) => names.run(stdout),
+            Self::Genesis(genesis) => genesis.run(stdout),
+            Self::Log(command) => command.run(stdout),
+            Self::Identity(identity) => identity.run(stdout),
+            Self::Backup(backup) => backup.run(stdout),
+            Self::Restore(restore) => restore.run(stdout),
+            Self::Rescan(rescan) => rescan.run(stdout),
+            Self::Token(token) => token.run(stdout),
+            Self::Reserves(reserves) => reserves.run(stdout),
+            Self::Report(report) => report.run(stdout),
+            Self::Policy(policy) => policy.run(stdout),
             Self::Serve(config) => serve(&config),
         }
     }
@@ -136,7 +136,7 @@ enum NameOrContact {
 }
 
 impl StoreNames {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let users: BTreeMap<UserId, NameOrContact> = read_json(&self.file)?;
         let config = self.config.read()?;
         let replace = |contacts: &mut Contacts| {
@@ -154,7 +154,7 @@ impl StoreNames {
             names::change(&state, replace).await?;
             anyhow::Ok(())
         })?;
-        say.json(&json!({ "names": users.len() }))
+        stdout.json(&json!({ "names": users.len() }))
     }
 }
 

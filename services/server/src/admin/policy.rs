@@ -23,20 +23,20 @@ pub(crate) enum PolicyCommand {
 }
 
 impl PolicyCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Show(config) => show(config, say),
-            Self::Lint(files) => files.lint(say),
-            Self::DryRun(files) => files.dry_run(say),
+            Self::Show(config) => show(config, stdout),
+            Self::Lint(files) => files.lint(stdout),
+            Self::DryRun(files) => files.dry_run(stdout),
         }
     }
 }
 
-fn show(config: &ServerConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+fn show(config: &ServerConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
     let state = log::state(&config.read()?)?;
     let policy = &state.governance.in_force()?.policy;
-    say.text(&format!("# Version {} of the policy.\n", policy.version))?;
-    say.text(&policy_file::write(policy)?)
+    stdout.text(&format!("# Version {} of the policy.\n", policy.version))?;
+    stdout.text(&policy_file::write(policy)?)
 }
 
 #[derive(Args)]
@@ -48,14 +48,14 @@ pub(crate) struct PolicyAndLog {
 }
 
 impl PolicyAndLog {
-    fn lint(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn lint(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let state = log::state(&self.config.read()?)?;
         let governance = state.governance.in_force()?;
-        print_findings(&policy, &governance.groups(), Some(governance.observers().count()), say)
+        print_findings(&policy, &governance.groups(), Some(governance.observers().count()), stdout)
     }
 
-    fn dry_run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn dry_run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let mut requests = 0_u64;
         let mut differing = 0_u64;
@@ -66,9 +66,9 @@ impl PolicyAndLog {
                 return Ok(());
             }
             differing += 1;
-            say.text(&format!("{}\n    {}\n", result.request, result.differences.join("\n    ")))
+            stdout.text(&format!("{}\n    {}\n", result.request, result.differences.join("\n    ")))
         })?;
-        say.text(&format!(
+        stdout.text(&format!(
             "{differing} of {requests} requests up to entry {} would have gone another way\n",
             verified.head().position
         ))

@@ -59,24 +59,24 @@ pub(crate) struct ReportExport {
 }
 
 impl ReportCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Lint { controls } => {
                 let (controls, errors) = read_controls(controls);
                 for error in &errors {
-                    say.text(&format!("{error}\n"))?;
+                    stdout.text(&format!("{error}\n"))?;
                 }
-                say.text(&format!("{} controls are well formed\n", controls.len()))?;
+                stdout.text(&format!("{} controls are well formed\n", controls.len()))?;
                 ensure!(errors.is_empty(), "{} controls are wrong", errors.len());
                 Ok(())
             }
-            Self::Export(export) => export.run(say),
+            Self::Export(export) => export.run(stdout),
         }
     }
 }
 
 impl ReportExport {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         if self.from >= self.to || self.to > clock::now() {
             return Err(not_written("the period must have begun before it ended, and be over"));
         }
@@ -99,7 +99,7 @@ impl ReportExport {
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;
-        say.json(&json!({ "directory": self.out, "sha256": digest }))
+        stdout.json(&json!({ "directory": self.out, "sha256": digest }))
     }
 }
 

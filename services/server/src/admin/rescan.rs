@@ -22,7 +22,7 @@ pub(crate) struct Rescan {
 }
 
 impl Rescan {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let network = self.network;
         let node = config.nodes.iter().find(|node| node.network == network);
@@ -38,7 +38,7 @@ impl Rescan {
         wait_for(async {
             let cursors = ScanCursors(log::server_state(&config).await?);
             cursors.request_rescan(network, from).await?;
-            say.json(&json!({ "network": network, "rescan_from": from }))
+            stdout.json(&json!({ "network": network, "rescan_from": from }))
         })
     }
 }

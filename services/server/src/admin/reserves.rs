@@ -94,10 +94,10 @@ struct SealedEpoch {
 }
 
 impl ReservesCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Hide(config) => hide(&config.read()?, say),
-            Self::Export(export) => export.run(say),
+            Self::Hide(config) => hide(&config.read()?, stdout),
+            Self::Export(export) => export.run(stdout),
         }
     }
 }
@@ -109,7 +109,7 @@ fn log_keys(config: &Config) -> Result<OpenLogKeys> {
     Ok(keys)
 }
 
-fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
+fn hide(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let keys = log_keys(config)?;
     let mut owed = EpochClaims::default();
     let verified = walk(config, |before, recorded, _| {
@@ -129,14 +129,14 @@ fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
     let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
     let amounts = amounts.map_err(not_written)?;
-    say.json(&json!({
+    stdout.json(&json!({
         "epoch": open.number, "without": open.unproven(),
         "hidden": amounts.commitments.digest(),
     }))
 }
 
 impl ReservesExport {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let server_client = self.user_config.read()?.connect()?;
         let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
         let config = self.config.read()?;
@@ -157,7 +157,7 @@ impl ReservesExport {
         let public = self.directory.join(PUBLIC);
         // Written last, because a directory without the receipt isn't complete.
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
-        say.json(&json!({
+        stdout.json(&json!({
             "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
             "directory": self.directory, "publish": public, "totals": epoch.sealed.totals,
         }))

@@ -60,16 +60,16 @@ pub(crate) struct Apply {
 }
 
 impl RollbackCommand {
-    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Draft(draft) => draft.run(say),
-            Self::Apply(apply) => apply.run(say),
+            Self::Draft(draft) => draft.run(stdout),
+            Self::Apply(apply) => apply.run(stdout),
         }
     }
 }
 
 impl Draft {
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.out)?;
         let config = self.config.read()?;
         let rollback = wait_for(async {
@@ -86,14 +86,14 @@ impl Draft {
             Ok(drafted)
         })?;
         out.write(&serde_json::to_vec_pretty(&rollback)?)?;
-        say.json(&rollback)
+        stdout.json(&rollback)
     }
 }
 
 impl Apply {
     /// The certificate is written before it is recorded. After a crash in between, move the file away and
     /// repeat the command.
-    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let rollback: Rollback = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<_>>()?;
@@ -110,7 +110,7 @@ impl Apply {
             let command = Command::RollBackLog(certificate.clone());
             Ok(bus.execute(Request::new(command, Actor::Genesis)).await?.position)
         })?;
-        say.json(&json!({
+        stdout.json(&json!({
             "certificate": self.out,
             "position": position,
             "next": "stop each signer and run `strongroom-signer rollback` with this certificate",

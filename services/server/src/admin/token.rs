@@ -83,31 +83,38 @@ fn parse_role(text: &str) -> Result<Role> {
 }
 
 impl TokenCommand {
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Issue(issue) => {
                 let out = OutputFile::create(&issue.out)?;
                 let config = issue.config.read()?;
                 issue.check_roles(&config)?;
-                wait_for(issue.run(&config, out, say))
+                wait_for(issue.run(&config, out, stdout))
             }
             Self::Revoke { config, token } => {
                 let config = config.read()?;
                 wait_for(async {
                     ApiTokens(server_state(&config).await?).revoke(token, clock::now()).await?;
-                    say.json(&json!({ "revoked": token }))
+                    stdout.json(&json!({ "revoked": token }))
                 })
             }
             Self::List(config) => {
                 let config = config.read()?;
-                wait_for(async { say.json(&ApiTokens(server_state(&config).await?).list().await?) })
+                wait_for(async {
+                    stdout.json(&ApiTokens(server_state(&config).await?).list().await?)
+                })
             }
         }
     }
 }
 
 impl TokenIssue {
-    async fn run(&self, config: &Config, out: OutputFile, say: &mut CliOutput<'_>) -> Result<()> {
+    async fn run(
+        &self,
+        config: &Config,
+        out: OutputFile,
+        stdout: &mut CliOutput<'_>,
+    ) -> Result<()> {
         let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
         let tokens = ApiTokens(server_state(config).await?);
         let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
@@ -116,7 +123,7 @@ impl TokenIssue {
         let bounds = ApiTokenScope { clients, networks: self.networks.clone(), expires_at };
         let grant = Grant { user: self.user, roles: roles.clone(), bounds };
         let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
-        say.json(&json!({ "token": id.as_str(), "user": self.user, "roles": roles, "expires_at": expires_at }))
+        stdout.json(&json!({ "token": id.as_str(), "user": self.user, "roles": roles, "expires_at": expires_at }))
     }
 
     /// The server checks the roles at each request. Checking them here tells the operator early.

@@ -75,9 +75,9 @@ impl ThresholdKey {
             let client = self.desk.auditor();
             let page = client.get(&format!("/events?after={after}&limit=500")).ok();
             let items = page["items"].as_array().unwrap();
-            let happened = items.iter().flat_map(|item| events(text(item, "payload").as_bytes()));
+            let logged = items.iter().flat_map(|item| events(text(item, "payload").as_bytes()));
             let is_own = |event: &LoggedEvent| event.kind == kind && event.stream == stream;
-            count += happened.filter(is_own).count();
+            count += logged.filter(is_own).count();
             match items.last() {
                 Some(last) => after = last["position"].as_u64().unwrap(),
                 None => return count,

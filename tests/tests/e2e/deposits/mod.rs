@@ -130,9 +130,8 @@ impl WatchedAddress {
     async fn history(&self, deposit: DepositId) -> Vec<String> {
         let entries = entries_after(&*self.bus.log(), Position::START).await;
         let events = entries.iter().flat_map(RecordedEntry::each);
-        let own = events.filter(|happened| happened.stream == Stream::Deposit(deposit));
-        own.map(|happened| happened.event.kind().trim_start_matches("deposit.").to_owned())
-            .collect()
+        let own = events.filter(|logged| logged.stream == Stream::Deposit(deposit));
+        own.map(|logged| logged.event.kind().trim_start_matches("deposit.").to_owned()).collect()
     }
 
     /// Checks that replaying the log gives the same state.

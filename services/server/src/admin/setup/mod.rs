@@ -85,8 +85,8 @@ impl NodeArgument {
 }
 
 impl ServerSetup {
-    /// `say` gets only the SQL, so that it can be sent to psql. Messages for humans go to standard error.
-    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    /// `stdout` gets only the SQL, so that it can be sent to psql. Messages for humans go to standard error.
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let mut stderr = io::stderr();
         let mut messages = CliOutput::to(&mut stderr);
         self.write_settings(&mut messages)?;
@@ -94,7 +94,7 @@ impl ServerSetup {
         let config = Config::read(&self.config.config)?;
         create_secrets(&config)?;
         if let Some(sql) = logins::database_sql(&config)? {
-            say.text(&sql)?;
+            stdout.text(&sql)?;
             messages.text("The database's administrator must run the printed SQL with psql.\n")?;
         }
         messages.text(&logins::node_notes(&config)?)?;

@@ -61,14 +61,14 @@ pub(crate) struct Template {
 /// Runs `strongroom`, and parses what it prints as JSON.
 pub(crate) fn cli(arguments: &[&str]) -> Result<Value> {
     let arguments = CliArguments::try_parse_from(["strongroom"].iter().chain(arguments)).unwrap();
-    output(|say| arguments.run(say))
+    output(|stdout| arguments.run(stdout))
 }
 
 /// The same for `strongroom-server`.
 pub(crate) fn admin(arguments: &[&str]) -> Result<Value> {
     let arguments = ["strongroom-server"].iter().chain(arguments);
     let arguments = ServerArguments::try_parse_from(arguments).unwrap();
-    output(|say| arguments.run(say))
+    output(|stdout| arguments.run(stdout))
 }
 
 fn output(command: impl FnOnce(&mut CliOutput<'_>) -> Result<()> + Send) -> Result<Value> {

@@ -162,7 +162,7 @@ pub struct WalletPay {
 }
 
 impl WalletPay {
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &self,
         config: &UserConfigFile,
         stdout: &mut CliOutput<'_>,

@@ -67,9 +67,9 @@ impl WalletCommand {
     pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::New(wallet) => wait_for(wallet.create(config, stdout)),
-            Self::Pay(payment) => wait_for(payment.ask(config, stdout)),
+            Self::Pay(payment) => wait_for(payment.request(config, stdout)),
             Self::Rotate(rotation) => stdout.json(&config.propose(&json!({ "rotate": rotation }))?),
-            Self::RotateAll(rotation) => wait_for(rotation.ask(config, stdout)),
+            Self::RotateAll(rotation) => wait_for(rotation.request(config, stdout)),
             Self::Descriptor { wallet } => {
                 stdout.json(&config.get(&format!("/wallets/{wallet}/descriptor"))?)
             }
@@ -78,7 +78,7 @@ impl WalletCommand {
 }
 
 impl RotateAll {
-    async fn ask(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    async fn request(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let planned: Vec<WalletRotate> = read_json(&self.plan)?;
         let planned: BTreeMap<_, _> =
             planned.into_iter().map(|rotation| (rotation.wallet, rotation)).collect();

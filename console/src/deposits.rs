@@ -16,7 +16,7 @@ use crate::{
     list::{ListFilter, Listing},
 };
 
-/// The most deposits that are counted in each state. If there are more, the page says `at least`.
+/// The most deposits that are counted in each state. If there are more, the page says `at min`.
 const MAX_COUNTED: u32 = 500;
 
 const FILTERS: &[ListFilter] = &[

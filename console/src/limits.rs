@@ -27,7 +27,7 @@ struct Line {
     whose: String,
     window: String,
     used: Markup,
-    most: Markup,
+    max: Markup,
     /// Whether more is used, because some transfers have no price.
     is_incomplete: bool,
     /// The used part of the limit. In thousandths.
@@ -65,16 +65,16 @@ impl Line {
         let corrupt =
             |_| ApiError::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
         let used: Amount = limit.used.parse().map_err(corrupt)?;
-        let most: Amount = limit.max.parse().map_err(corrupt)?;
+        let max: Amount = limit.max.parse().map_err(corrupt)?;
         let shown = |amount| quantity(tokens, amount, &limit.unit);
         Ok(Self {
             rule: limit.rule.clone(),
             whose,
             window: duration(limit.window_s),
             used: shown(used),
-            most: shown(most),
+            max: shown(max),
             is_incomplete: limit.is_incomplete,
-            share: thousandths(used, most),
+            share: thousandths(used, max),
         })
     }
 

@@ -321,10 +321,10 @@ mod tests {
 
     #[test]
     fn one_value_of_a_rule_changes_and_nothing_else() {
-        let most = json!({ "amount": { "asset": "bitcoin/btc", "units": "100000000" } });
+        let max = json!({ "amount": { "asset": "bitcoin/btc", "units": "100000000" } });
         let mut expected = json!({
             "id": "1-day", "scope": { "destinations": ["7 Seas"] },
-            "effect": { "velocity": { "window_s": 86_400, "per": "client", "max": most } },
+            "effect": { "velocity": { "window_s": 86_400, "per": "client", "max": max } },
         });
         let policy: Policy = serde_json::from_value(json!({
             "version": 1, "destinations": [], "rules": [expected], "confirmations": {},

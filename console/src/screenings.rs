@@ -13,7 +13,7 @@ use crate::{
     list::{ListFilter, Listing},
 };
 
-/// The most refusals, and the most deposits, that are counted. If there are more, the page says `At least`.
+/// The most refusals, and the most deposits, that are counted. If there are more, the page says `At min`.
 const MAX_COUNTED: u32 = 500;
 
 const FILTERS: &[ListFilter] = &[ListFilter::Choice(

@@ -21,7 +21,7 @@ use crate::{
 const IN_PROGRESS: [&str; 6] =
     ["pending_screening", "awaiting_approval", "approved", "signing", "signed", "broadcast"];
 
-/// The most transfers that are counted in each state. If there are more, the page says `at least`.
+/// The most transfers that are counted in each state. If there are more, the page says `at min`.
 const READ_PER_STATE: u32 = 50;
 
 /// The projection's states, and the page's words for them.

@@ -44,17 +44,17 @@ fn chain(log: &Path, entries: f64, cores: &str) -> (f64, u64) {
         .spawn()
         .unwrap();
     let status = format!("/proc/{}/status", process.id());
-    let mut most = 0;
+    let mut max = 0;
     let end = loop {
         if let Some(end) = process.try_wait().unwrap() {
             break end;
         }
-        most = most.max(high_water(&status));
+        max = max.max(high_water(&status));
         std::thread::sleep(Duration::from_millis(2));
     };
     let spent = start.elapsed();
     assert!(end.success(), "the log is not whole");
-    (entries / spent.as_secs_f64(), most)
+    (entries / spent.as_secs_f64(), max)
 }
 
 fn high_water(status: &str) -> u64 {
@@ -99,20 +99,20 @@ fn measure(path: &Path, rounds: usize) {
         for _ in 0..rounds {
             // The host's speed varies, so hash just before and just after.
             let before = bare(&rows, threads);
-            let (rate, most) = chain(path, entries, cores);
+            let (rate, max) = chain(path, entries, cores);
             let after = bare(&rows, threads);
-            memory = memory.max(most);
+            memory = memory.max(max);
             let bare_rate = f64::midpoint(before, after);
             hashed.push(bare_rate);
             checked.push(rate);
             ratios.push(rate / bare_rate * 100.0);
         }
-        let (bare, bare_least, bare_most) = spread(&mut hashed);
-        let (rate, least, most) = spread(&mut checked);
+        let (bare, bare_min, bare_max) = spread(&mut hashed);
+        let (rate, min, max) = spread(&mut checked);
         let (ratio, ..) = spread(&mut ratios);
         println!(
-            "{cores:>5} {bare:>10.0} ({bare_least:.0} to {bare_most:.0}) {rate:>10.0} ({least:.0} \
-             to {most:.0}) {ratio:>4.0} % {:>6.0}",
+            "{cores:>5} {bare:>10.0} ({bare_min:.0} to {bare_max:.0}) {rate:>10.0} ({min:.0} \
+             to {max:.0}) {ratio:>4.0} % {:>6.0}",
             memory as f64 / 1024.0
         );
     }

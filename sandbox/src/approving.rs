@@ -73,12 +73,12 @@ fn ask_auto_approvers(desk: &Desk) {
     let asks_humans = rules.iter_mut().find(|rule| rule["id"] == name.as_str());
     asks_humans.expect("a rule")["scope"] = json!({ "networks": [asset.network()] });
     let require = json!([{ "approvals": 2, "group": "auto-approvers" }]);
-    let most = json!({ "amount": { "asset": asset, "units": capacity } });
+    let max = json!({ "amount": { "asset": asset, "units": capacity } });
     for (id, effect) in [
         ("auto-approvers-approve", json!({ "approvals": { "require": require } })),
         (
             "auto-approvers-a-day",
-            json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": most } }),
+            json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": max } }),
         ),
     ] {
         rules.push(json!({ "id": id, "scope": { "networks": [network] }, "effect": effect }));

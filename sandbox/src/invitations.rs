@@ -152,8 +152,8 @@ impl Deployment {
         self.name_users(&id);
         let asset = payment.custody.network.native_asset();
         // A limit that the payment doesn't reach, for the pages to show.
-        let most = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
-        let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "max": most}});
+        let max = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
+        let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "max": max}});
         desk.add_rule("client-a-day", &limit);
         let approvers = &desk.institution.approvers;
         let rights = json!({
@@ -161,7 +161,7 @@ impl Deployment {
             "groups": ["approvers"],
         });
         desk.change_users(&json!({ "change_rights": rights }));
-        let (transfer, proposal) = desk.ask(payment);
+        let (transfer, proposal) = desk.request_withdrawal(payment);
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);
 

@@ -397,7 +397,7 @@ impl Desk {
     }
 
     /// Requests a withdrawal. Returns the ids of the transfer and of its proposal.
-    pub fn ask(&self, payment: &Payment) -> (String, String) {
+    pub fn request_withdrawal(&self, payment: &Payment) -> (String, String) {
         let response = self.initiator().post("/transactions", &self.request(payment)).ok();
         (text(&response, "transaction"), text(&response, "proposal"))
     }

@@ -147,7 +147,9 @@ impl Withdrawals {
 
     /// As [`Self::make`]. `per_second` limits how many are requested per second.
     pub async fn make_paced(&self, count: usize, clients: usize, per_second: Option<u32>) {
-        turns(count, per_second).for_each_concurrent(clients, |()| self.ask_and_approve()).await;
+        turns(count, per_second)
+            .for_each_concurrent(clients, |()| self.request_and_approve())
+            .await;
     }
 
     /// As [`Self::make_paced`], but each approver signs once for up to `bulk` proposals. Clients go on with their
@@ -162,8 +164,9 @@ impl Withdrawals {
         let (sender, receiver) = mpsc::channel(bulk);
         let requesting = async move {
             let sender = &sender;
-            let request =
-                |()| async move { sender.send(self.ask().await).await.expect("approvers") };
+            let request = |()| async move {
+                sender.send(self.request_withdrawal().await).await.expect("approvers")
+            };
             turns(count, per_second).for_each_concurrent(clients, request).await;
         };
         let lists = futures::stream::unfold(receiver, |mut receiver| async move {
@@ -220,8 +223,8 @@ impl Withdrawals {
     }
 
     /// Requests a withdrawal and sends both approvals.
-    pub async fn ask_and_approve(&self) {
-        let proposal = self.ask().await;
+    pub async fn request_and_approve(&self) {
+        let proposal = self.request_withdrawal().await;
         for approver in &self.approvers {
             self.approve(&proposal, approver).await;
         }
@@ -236,7 +239,8 @@ impl Withdrawals {
         clients: usize,
         per_second: Option<u32>,
     ) -> Vec<Duration> {
-        let proposals = futures::stream::iter(0..count).map(|_| self.ask()).buffer_unordered(32);
+        let proposals =
+            futures::stream::iter(0..count).map(|_| self.request_withdrawal()).buffer_unordered(32);
         let proposals: Vec<String> = proposals.collect().await;
         let responses = turns(count, per_second).zip(futures::stream::iter(&proposals));
         let responses = responses.map(|((), proposal)| self.approve(proposal, &self.approvers[0]));
@@ -244,7 +248,7 @@ impl Withdrawals {
     }
 
     /// Returns the proposal's id.
-    async fn ask(&self) -> String {
+    async fn request_withdrawal(&self) -> String {
         text(&self.post("/transactions", &self.next_request(), &self.initiator).await, "proposal")
     }
 

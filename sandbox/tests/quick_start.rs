@@ -75,7 +75,7 @@ fn pay_a_newly_allowlisted_address(desk: &Desk) {
     desk.allow(&[(NETWORK, destination.clone())]);
     let (_, _, max_fee) = amounts(NETWORK);
     let (transfer, proposal) =
-        desk.ask(&Payment { custody, destination, amount: 10_000_000, max_fee });
+        desk.request_withdrawal(&Payment { custody, destination, amount: 10_000_000, max_fee });
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["confirmed"]);
 }

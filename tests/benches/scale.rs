@@ -374,8 +374,8 @@ async fn main() {
     run("load", place);
     let small = place.join("empty.db");
     let large = place.join(FULL);
-    store(&small, Size::LEAST).await;
+    store(&small, Size::MIN).await;
     load(&small).await;
-    let empty = Ledger::open(&small, Size::LEAST).await;
+    let empty = Ledger::open(&small, Size::MIN).await;
     compare([empty, Ledger::open(&large, size).await]).await;
 }

@@ -54,7 +54,7 @@ fn main() {
         let load = Withdrawals::prepare(&mut strongroom, network, ALONE + TOGETHER);
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         for _ in 0..ALONE {
-            runtime.block_on(load.ask_and_approve());
+            runtime.block_on(load.request_and_approve());
             signed += 1;
             // Waits until it is signed.
             drop(signings(&strongroom, signed));

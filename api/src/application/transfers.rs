@@ -372,14 +372,14 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
 
 /// Refuses payments that nodes don't relay, because they would wait forever.
 fn check_relayed(intent: &Intent) -> Result<(), ApiError> {
-    let least = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
+    let min = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
         .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
     let arrives = intent.amount_after_fee(intent.max_fee)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
-    if arrives < least && !arrives.is_zero() {
+    if arrives < min && !arrives.is_zero() {
         let reason = reasons::amount_below_relay_minimum(
             intent.asset.amount(arrives),
-            intent.asset.amount(least),
+            intent.asset.amount(min),
         );
         return Err(Refusal::new(ErrorCode::AmountDust, reason).into());
     }

@@ -72,9 +72,8 @@ impl Extension for Breadth {
                 (count.aliases, ALIASES, "aliases"),
                 (count.looked_at, LOOKED_AT, "selections"),
             ];
-            if let Some((_, most, what)) = over.iter().find(|(counted, most, _)| counted > most) {
-                let reason =
-                    format!("an operation can have at most {most} {what}: split the query");
+            if let Some((_, max, what)) = over.iter().find(|(counted, max, _)| counted > max) {
+                let reason = format!("an operation can have at most {max} {what}: split the query");
                 return Err(ServerError::new(reason, None));
             }
         }

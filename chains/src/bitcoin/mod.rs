@@ -115,8 +115,8 @@ impl ChainFamily for Bitcoin {
         let chain =
             Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         let script = Destination::parse(chain, to.as_str())?.script();
-        let least = dust_limit(chain, &script);
-        Ok(Amount::new(least.unwrap_or(chain.max_money).into()))
+        let min = dust_limit(chain, &script);
+        Ok(Amount::new(min.unwrap_or(chain.max_money).into()))
     }
 
     fn decode(

@@ -237,12 +237,12 @@ fn selection_error(network: Network, error: &SelectionError, total: Amount) -> P
             PlanError::above_max_fee(network, fee, max_fee)
         }
         SelectionError::TooLarge => PlanError::TooLarge(reasons::plan_too_many_utxos()),
-        SelectionError::RateTooLow { rate, least } => {
-            let [rate, least] = [rate, least].map(|rate| native(Amount::new(rate.into())));
-            PlanError::NotYet(reasons::plan_fee_rate_too_low(rate, least))
+        SelectionError::RateTooLow { rate, min } => {
+            let [rate, min] = [rate, min].map(|rate| native(Amount::new(rate.into())));
+            PlanError::NotYet(reasons::plan_fee_rate_too_low(rate, min))
         }
-        SelectionError::Dust { amount, least } => {
-            PlanError::Impossible(reasons::plan_amount_below_dust(native(amount), native(least)))
+        SelectionError::Dust { amount, min } => {
+            PlanError::Impossible(reasons::plan_amount_below_dust(native(amount), native(min)))
         }
         SelectionError::OutOfRange => PlanError::out_of_range(),
     }
@@ -347,8 +347,8 @@ fn bump_multisig(
 fn fee_bump_error(network: Network, error: FeeBumpError) -> PlanError {
     let native = |amount| network.native_asset().amount(amount);
     match error {
-        FeeBumpError::AboveMaxFee { least, max_fee } => {
-            PlanError::above_max_fee(network, least, max_fee)
+        FeeBumpError::AboveMaxFee { min, max_fee } => {
+            PlanError::above_max_fee(network, min, max_fee)
         }
         FeeBumpError::NoChange { spare, needed } => {
             PlanError::NotYet(reasons::plan_fee_bump_unfunded(native(needed), native(spare)))

@@ -38,7 +38,7 @@ pub enum FeeBumpError {
     #[error("the lowest feasible fee exceeds the max fee")]
     AboveMaxFee {
         /// The lowest feasible fee, which must satisfy BIP 125, rules 3 and 4.
-        least: Amount,
+        min: Amount,
         max_fee: Amount,
     },
     /// The output that would fund the fee is missing or too small.
@@ -68,14 +68,14 @@ impl FeeBump {
         }
         let relayed = fee(weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
         let replaced = self.replaced.map_or(Ok(0), sats)?;
-        let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
+        let min = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
         let by_rate = fee(weight, self.rate).ok_or(FeeBumpError::OutOfRange)?;
         // A max fee above the total supply has no effect.
         let max_fee = sats(self.max_fee).unwrap_or(chain.max_money);
-        if least > max_fee {
-            return Err(FeeBumpError::AboveMaxFee { least: amount(least), max_fee: self.max_fee });
+        if min > max_fee {
+            return Err(FeeBumpError::AboveMaxFee { min: amount(min), max_fee: self.max_fee });
         }
-        Ok(by_rate.clamp(least, max_fee))
+        Ok(by_rate.clamp(min, max_fee))
     }
 }
 
@@ -180,13 +180,13 @@ impl Replaced {
             // minimum fee can only fall.
             outputs.remove(index);
             let lowest_bump = FeeBump { rate: self.chain.relay_rate, ..bump };
-            let least = lowest_bump.fee(self.chain, self.weight_with(&outputs)?)?;
-            if spare < least {
-                return Err(no_change(value, least.saturating_sub(self.fee)));
+            let min = lowest_bump.fee(self.chain, self.weight_with(&outputs)?)?;
+            if spare < min {
+                return Err(no_change(value, min.saturating_sub(self.fee)));
             }
             if amount(spare) > bump.max_fee {
                 return Err(FeeBumpError::AboveMaxFee {
-                    least: amount(spare),
+                    min: amount(spare),
                     max_fee: bump.max_fee,
                 });
             }
@@ -244,18 +244,18 @@ pub fn cpfp<K: Into<SpendCondition>>(
     // it replaces.
     let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bump.replaced.map_or(Ok(0), sats)?;
-    let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
+    let min = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
     let fee_at_rate =
         fee(total_weight, bump.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
-    let most = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
-    if least > most {
-        let least = least.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
+    let max = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
+    if min > max {
+        let min = min.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
         return Err(FeeBumpError::AboveMaxFee {
-            least: Amount::new(least.into()),
+            min: Amount::new(min.into()),
             max_fee: bump.max_fee,
         });
     }
-    return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(least, most))
+    return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(min, max))
 }
 
 /// Builds a transaction that sends all of `utxos`, minus `fee`, to the address at `change`.

@@ -70,11 +70,11 @@ pub enum SelectionError {
     Dust {
         amount: Amount,
         /// The dust limit.
-        least: Amount,
+        min: Amount,
     },
     /// The requested fee rate is below the minimum relay rate.
     #[error("the fee rate is below the minimum relay rate")]
-    RateTooLow { rate: u64, least: u64 },
+    RateTooLow { rate: u64, min: u64 },
     /// The transaction would have more inputs than nodes relay or signers can sign.
     #[error("the payment needs more UTXOs than one transaction can spend")]
     TooLarge,
@@ -147,7 +147,7 @@ impl<'a> SelectionTarget<'a> {
     fn from_request(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
         let min_rate = request.chain.relay_rate;
         if request.rate < min_rate {
-            return Err(SelectionError::RateTooLow { rate: request.rate.0, least: min_rate.0 });
+            return Err(SelectionError::RateTooLow { rate: request.rate.0, min: min_rate.0 });
         }
         let amount = units(request.chain, request.amount)?;
         let scripts: Vec<_> = request.destinations.iter().map(Destination::script).collect();
@@ -176,7 +176,7 @@ impl<'a> SelectionTarget<'a> {
         if arrives >= self.min_payment {
             return Ok(());
         }
-        Err(SelectionError::Dust { amount: amount(arrives), least: amount(self.min_payment) })
+        Err(SelectionError::Dust { amount: amount(arrives), min: amount(self.min_payment) })
     }
 
     /// Returns the minimum fee for this many inputs, with or without a change output.

@@ -80,8 +80,8 @@ impl ChainFamily for Cardano {
             return Ok(Amount::ZERO);
         }
         let to = address::parse(network, to.as_str())?;
-        let least = plan::min_payment(&to).map_err(|_| AddressError::NotAnAddress { network })?;
-        Ok(Amount::new(least.into()))
+        let min = plan::min_payment(&to).map_err(|_| AddressError::NotAnAddress { network })?;
+        Ok(Amount::new(min.into()))
     }
 
     fn decode(

@@ -187,8 +187,8 @@ fn gas_within_max_fee(
     let gas = Gas::within_max_fee(wanted, None, max_fee)
         .map_err(|error| PlanError::AboveMaxFee(build_reason(chain, error)))?;
     if gas.max_fee_per_gas < tx_params.next_base_fee {
-        let least = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
-        return Err(PlanError::above_max_fee(chain.network, Amount::new(least), max_fee));
+        let min = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
+        return Err(PlanError::above_max_fee(chain.network, Amount::new(min), max_fee));
     }
     Ok(gas)
 }

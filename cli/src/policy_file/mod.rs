@@ -209,8 +209,8 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         Ok(Destination { network, address, label, calls })
     };
     let cancellation_fee = |(network, text): (Network, String)| {
-        let most = parse_amount(&text, network.decimals());
-        Ok((network, within(format!("the cancellation fee on {network}"), most)?))
+        let max = parse_amount(&text, network.decimals());
+        Ok((network, within(format!("the cancellation fee on {network}"), max)?))
     };
     let cancellation_fees = file.cancellation_fees.into_iter().map(cancellation_fee);
     let gas_station = file
@@ -278,7 +278,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         calls: destination.calls.clone(),
     };
     let cancellation_fee =
-        |(network, most): (&Network, &Amount)| (*network, format_amount(*most, network.decimals()));
+        |(network, max): (&Network, &Amount)| (*network, format_amount(*max, network.decimals()));
     let gas_station = |(network, gas_station): (&Network, &GasStation)| {
         let max_fee = format_amount(gas_station.max_fee, network.decimals());
         let per_day = format_amount(gas_station.per_day, network.decimals());

@@ -76,7 +76,7 @@ impl Ceremonies {
     /// Sends a request to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
-    async fn ask(
+    async fn request(
         &self,
         key: KeyId,
         signer: SignerId,
@@ -108,7 +108,7 @@ impl Ceremonies {
     /// Lets one signer generate the key, or confirm its copy.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the last arm handles all other responses")]
     async fn run_alone(&self, key: KeyId, signer: SignerId) -> Result<(), Stop> {
-        match self.ask(key, signer, SignerRequest::BeginCeremony { key }).await? {
+        match self.request(key, signer, SignerRequest::BeginCeremony { key }).await? {
             SignerResponse::Confirmed { confirmed } => {
                 let actor = Actor::Signer(confirmed.signer);
                 self.record(Command::ConfirmKey { key, confirmed }, actor).await
@@ -147,7 +147,7 @@ impl Ceremonies {
                 broadcasts: Vec::new(),
                 private_messages: private_messages.remove(signer).unwrap_or_default(),
             };
-            self.ask(shares.key, *signer, request)
+            self.request(shares.key, *signer, request)
         });
         let responses = join_all(requests).await;
         let mut messages_by_sender = BTreeMap::new();

@@ -107,7 +107,7 @@ impl Draft {
         let mut responses = FuturesUnordered::new();
         for name in &names {
             let draft = &self;
-            responses.push(async move { (name, draft.ask(name).await) });
+            responses.push(async move { (name, draft.request(name).await) });
         }
         let mut missing = BTreeMap::new();
         while let Some((name, response)) = responses.next().await {
@@ -133,7 +133,7 @@ impl Draft {
 
     /// Asks a witness for signature lines, which aren't verified yet. Asks once more if it wants a proof from another
     /// size.
-    async fn ask(&self, name: &str) -> Result<String, Silence> {
+    async fn request(&self, name: &str) -> Result<String, Silence> {
         // A witness without an address counts as silent, so that users notice.
         let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
         let TrackedWitness { witness, last_size } =

@@ -91,7 +91,7 @@ impl Proofs {
             Ok((number(key_index), signature))
         };
         let work = SessionPurpose::Proof { key, epoch };
-        let responses = self.ask_signers(active, work, &missing, verify).await?;
+        let responses = self.request_signatures(active, work, &missing, verify).await?;
         for (place, signature) in responses.signatures {
             let proven = CosignerProven { epoch, place, signature };
             self.record(Command::ProveCosigner { key, proven }).await?;
@@ -121,7 +121,7 @@ impl Proofs {
                 .map_err(|error| reasons::partial_signature_rejected().with_diagnostic(error))?;
             Ok(partial)
         };
-        let responses = self.ask_signers(sender.key, work, &cosigners, verify).await?;
+        let responses = self.request_signatures(sender.key, work, &cosigners, verify).await?;
         let threshold = sender.key.plan.threshold;
         let count = responses.signatures.len();
         if count >= usize::from(threshold) {
@@ -136,7 +136,7 @@ impl Proofs {
 
     /// Asks these cosigners at the same time, after enough witnesses have cosigned the log. `verify` gets
     /// each signature with its cosigner's key index.
-    async fn ask_signers<T>(
+    async fn request_signatures<T>(
         &self,
         active: &ActiveKey,
         work: SessionPurpose,

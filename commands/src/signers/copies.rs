@@ -73,7 +73,7 @@ impl SignerCopies {
     /// once if there are no signers. The claim that reaches furthest comes first.
     pub async fn claims(&self) -> Vec<SignerClaim> {
         let mut responses: FuturesUnordered<_> =
-            self.peers.iter().map(|peer| self.ask_until_response(peer)).collect();
+            self.peers.iter().map(|peer| self.request_until_response(peer)).collect();
         let mut claims: Vec<SignerClaim> = responses.next().await.flatten().into_iter().collect();
         let deadline = Instant::now() + OTHERS_TIMEOUT;
         while let Ok(Some(claim)) = timeout_at(deadline, responses.next()).await {
@@ -85,7 +85,7 @@ impl SignerCopies {
     }
 
     /// Returns `None` if the signer has no signature of the server.
-    async fn ask_until_response(&self, peer: &Peer) -> Option<SignerClaim> {
+    async fn request_until_response(&self, peer: &Peer) -> Option<SignerClaim> {
         let signer = peer.signer;
         let mut last_message = None;
         loop {

@@ -22,7 +22,7 @@ pub(super) struct SignerWitness {
 }
 
 impl SignerWitness {
-    async fn ask(&self, submission: &Submission) -> CosignOutcome {
+    async fn request(&self, submission: &Submission) -> CosignOutcome {
         let needed = Needed { read: submission.size, seen_checkpoint: 0 };
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
@@ -75,6 +75,6 @@ impl Witness for SignerWitness {
     }
 
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
-        Box::pin(self.ask(submission))
+        Box::pin(self.request(submission))
     }
 }

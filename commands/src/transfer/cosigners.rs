@@ -284,7 +284,7 @@ impl Transfers {
         self.checkpoints.wait_for_witnesses(key, position).await?;
         let is_first_try = scratch.signing.failures == 0;
         scratch.signing.failures = scratch.signing.failures.saturating_add(1);
-        let mut candidates = self.signers_to_ask(attempts, &attempt, trusted);
+        let mut candidates = self.remaining_signers(attempts, &attempt, trusted);
         let mut has_recorded = false;
         while attempt.missing_cosigners() > 0 && !candidates.is_empty() {
             // Only as many are asked as must still sign. The next ones are asked if some of these fail.
@@ -350,11 +350,11 @@ impl Transfers {
         if let Some(wait) = self.too_few_admitted(key, trusted) {
             return Ok(has_quarantined.then_some(Next::Wait(wait)));
         }
-        self.ask_others(id, attempts, admitted).await.map(Some)
+        self.retry_with_other_signers(id, attempts, admitted).await.map(Some)
     }
 
     /// Returns the signers that can still sign the attempt. Those that can be reached now come first.
-    fn signers_to_ask(
+    fn remaining_signers(
         &self,
         attempts: &Attempts,
         attempt: &MultisigAttempt,

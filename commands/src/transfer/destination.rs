@@ -137,8 +137,8 @@ fn with_highest_max_fee(
     let mut max_fee = limits.min()?;
     if intent.subtract_fee {
         // Enough must arrive even if the network takes the whole max fee.
-        let least = min_payment(intent.network, intent.asset, &intent.destination).ok()?;
-        max_fee = max_fee.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
+        let min = min_payment(intent.network, intent.asset, &intent.destination).ok()?;
+        max_fee = max_fee.min(intent.amount.checked_sub(min.max(Amount::new(1)))?);
     }
     let requested = Requested {
         intent: Intent { max_fee, ..intent.clone() },

@@ -47,7 +47,7 @@ impl Transfers {
         }
         let mut abstentions = Vec::new();
         let mut silent = Vec::new();
-        for response in self.ask_to_abstain(id, attempts).await? {
+        for response in self.request_abstentions(id, attempts).await? {
             match response {
                 Ok(abstention) => abstentions.push(abstention),
                 Err(Missing::ForGood) => return self.cancel(id, attempts, &reason).await,
@@ -101,7 +101,7 @@ impl Transfers {
                 .find_map(|withdrawal| check_member(state, withdrawal.transfer, now, now).err())
         });
         let Some(refusal) = refusal else { return Ok(None) };
-        let responses = self.ask_to_abstain(id, attempts).await?;
+        let responses = self.request_abstentions(id, attempts).await?;
         signing.may_be_signed =
             responses.iter().any(|response| matches!(response, Err(Missing::ForGood)));
         let Ok(abstentions) = responses.into_iter().collect() else { return Ok(None) };
@@ -109,7 +109,7 @@ impl Transfers {
     }
 
     /// Returns the response of every signer that an attempt named.
-    async fn ask_to_abstain(
+    async fn request_abstentions(
         &self,
         id: TransferId,
         attempts: &Attempts,

@@ -222,7 +222,7 @@ impl Transfers {
             }
             NextAttempt::Authorize(signers) => {
                 signing.signer_changes = signing.signer_changes.saturating_add(1);
-                self.ask_others(id, attempts, signers).await
+                self.retry_with_other_signers(id, attempts, signers).await
             }
             NextAttempt::Blocked(reason) => {
                 Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator)))
@@ -333,7 +333,7 @@ impl Transfers {
     }
 
     /// Authorizes the same transaction for other signers. It excludes every attempt before it.
-    pub(super) async fn ask_others(
+    pub(super) async fn retry_with_other_signers(
         &self,
         id: TransferId,
         attempts: &Attempts,

@@ -90,8 +90,8 @@ impl Content {
 
 #[derive(Debug, Error)]
 pub enum CodeError {
-    #[error("this is too much for QR codes: {packed} bytes, and {most} are possible. Use a file")]
-    TooMuch { packed: usize, most: usize },
+    #[error("this is too much for QR codes: {packed} bytes, and {max} are possible. Use a file")]
+    TooMuch { packed: usize, max: usize },
     #[error("this is not one of the expected codes: {0}")]
     Foreign(String),
     #[error("a code was read wrongly: keep scanning")]
@@ -114,9 +114,9 @@ pub struct AnimatedQr(Encoder<'static>);
 impl AnimatedQr {
     pub fn new(content: Content, data: &[u8]) -> Result<Self, CodeError> {
         let packed = content.pack(data).map_err(|error| CodeError::Draw(error.to_string()))?;
-        let most = MAX_PARTS.saturating_mul(content.part());
-        if packed.len() > most {
-            return Err(CodeError::TooMuch { packed: packed.len(), most });
+        let max = MAX_PARTS.saturating_mul(content.part());
+        if packed.len() > max {
+            return Err(CodeError::TooMuch { packed: packed.len(), max });
         }
         let codes = Encoder::new(&packed, content.part(), content.kind());
         codes.map(Self).map_err(|error| CodeError::Draw(error.to_string()))

@@ -257,13 +257,13 @@ impl PolicyParts {
     fn add_tokens(&mut self, tokens: &Tokens) {
         for (asset, token @ Token { id, decimals, min_sweep, closed }) in &tokens.0 {
             let closed = closed.then_some("; closed, so it can't be withdrawn");
-            let least = Phrase::quantity(tokens, *min_sweep, *asset);
+            let min = Phrase::quantity(tokens, *min_sweep, *asset);
             let has = if id.is_collection() {
                 phrase!("with all of its items")
             } else {
                 phrase!("with {} decimals", decimals)
             };
-            let sentence = phrase!("{} {}, swept from {} on{}", id, has, least, closed);
+            let sentence = phrase!("{} {}, swept from {} on{}", id, has, min, closed);
             self.add(phrase!("token {}", asset), sentence, token);
         }
     }

@@ -142,7 +142,7 @@ pub enum ValueSlot {
         /// `{token}`.
         symbol: Option<String>,
     },
-    /// `{least in weth}`, `{whom}`: a value that the call's initiator chooses.
+    /// `{min in weth}`, `{whom}`: a value that the call's initiator chooses.
     Chosen {
         /// The name under which the initiator supplies the value.
         name: String,

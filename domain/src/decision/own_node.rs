@@ -238,13 +238,13 @@ fn refill_headroom(
     node_address: &Address,
 ) -> Result<Amount, Refusal> {
     let coming = refills_in_flight(state, network, node_address);
-    let mut least: Option<Amount> = None;
+    let mut min: Option<Amount> = None;
     for (id, _) in wallets_on(state, network) {
         let below_max_balance = headroom_up_to(state, id, UNLIMITED)?.checked_sub(coming);
         let room = node_headroom(state, id)?.min(below_max_balance.unwrap_or(Amount::ZERO));
-        least = Some(least.map_or(room, |least| least.min(room)));
+        min = Some(min.map_or(room, |min| min.min(room)));
     }
-    Ok(least.unwrap_or(Amount::ZERO))
+    Ok(min.unwrap_or(Amount::ZERO))
 }
 
 /// Returns the active wallets on `network`. There is normally one.

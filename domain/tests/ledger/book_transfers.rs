@@ -102,7 +102,7 @@ pub(crate) fn open(ledger: &mut TestLedger, book_transfer: &BookTransfer) -> Pro
 
 /// Proposes and approves a book transfer, and checks that it was posted and left the clearing
 /// account at zero.
-pub(crate) fn carry_out(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
+pub(crate) fn post_book_transfer(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
     let proposal = open(ledger, book_transfer);
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
@@ -150,11 +150,11 @@ fn to_each(
 pub(crate) fn traded() -> TestLedger {
     let mut ledger = exchange();
     limit(&mut ledger, LimitPer::Client, INITIAL_BALANCE);
-    carry_out(&mut ledger, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
+    post_book_transfer(&mut ledger, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
     let mut trade = sale("trades", 1_000);
     trade.from.extend(side(&[BUYER_ETH], 3_000));
     trade.to.extend(side(&[ETH_ACCOUNT], 3_000));
-    carry_out(&mut ledger, &trade);
+    post_book_transfer(&mut ledger, &trade);
     ledger
 }
 
@@ -176,7 +176,7 @@ fn a_trade_changes_all_balances_in_one_entry() {
 fn a_book_transfer_is_written_as_in_its_golden_files() {
     let mut ledger = exchange();
     let book_transfer = sale("trades", 1_000);
-    carry_out(&mut ledger, &book_transfer);
+    post_book_transfer(&mut ledger, &book_transfer);
     let (_, posted) = &ledger.history.last().unwrap().events[2];
     let fields = String::from_utf8(posted.encode().unwrap()).unwrap();
     same_text("account.posted-by-book-transfer.v1.txt", &fields);
@@ -257,7 +257,7 @@ fn a_book_transfer_cannot_move_locked_funds() {
     // Locks 2 000: the amount plus the max fee.
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     refused(&mut ledger, &sale("trades", INITIAL_BALANCE - 1_999), ErrorCode::AccountOverdraw);
-    carry_out(&mut ledger, &sale("trades", INITIAL_BALANCE - 2_000));
+    post_book_transfer(&mut ledger, &sale("trades", INITIAL_BALANCE - 2_000));
 }
 
 /// An `exchange` ledger with a freeze on `scope`.
@@ -275,7 +275,7 @@ fn a_frozen_client_can_receive_but_not_send() {
     for scope in [FreezeScope::Client(CLIENT), FreezeScope::Everything] {
         refused(&mut frozen(scope), &book_transfer, ErrorCode::Frozen);
     }
-    carry_out(&mut frozen(FreezeScope::Client(BUYER)), &book_transfer);
+    post_book_transfer(&mut frozen(FreezeScope::Client(BUYER)), &book_transfer);
 }
 
 #[test]
@@ -297,12 +297,12 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
 #[test]
 fn incoming_funds_repay_an_overdraft_first() {
     let mut ledger = exchange();
-    carry_out(&mut ledger, &sale("everything", INITIAL_BALANCE));
+    post_book_transfer(&mut ledger, &sale("everything", INITIAL_BALANCE));
     // Reverting a deposit that the client has already spent leaves an overdraft of 600 000.
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     refused(&mut ledger, &sale("more", 1), ErrorCode::AccountOverdraft);
-    carry_out(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
+    post_book_transfer(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
     assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);
     assert!(ledger.state.owing.is_empty());
 }
@@ -343,11 +343,11 @@ fn a_stricter_policy_applies_to_open_book_transfers() {
 #[test]
 fn the_external_id_of_a_book_transfer_is_used_once() {
     let mut ledger = exchange();
-    carry_out(&mut ledger, &sale("trades", 1_000));
+    post_book_transfer(&mut ledger, &sale("trades", 1_000));
     refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
     let next_day =
         BookTransfer { order_date: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
-    carry_out(&mut ledger, &next_day);
+    post_book_transfer(&mut ledger, &next_day);
     // Once the ID has been pruned from the state, its old order date prevents a replay.
     wait_until_pruned(&mut ledger);
     refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);
@@ -377,7 +377,7 @@ fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     let external_id = "\u{1f4b6}".repeat(200);
     let too_many = to_each(&external_id, LTC_ACCOUNT, &accounts, 1_000);
     refused(&mut ledger, &too_many, ErrorCode::BookTransferInvalid);
-    carry_out(&mut ledger, &to_each(&external_id, LTC_ACCOUNT, &accounts[1..], 1_000));
+    post_book_transfer(&mut ledger, &to_each(&external_id, LTC_ACCOUNT, &accounts[1..], 1_000));
     let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
     let bytes = RecordedEntry::payload(command, events).unwrap().len();
     // An overdraft, an NFT's name and the longest amounts add less than 400 bytes to an event.
@@ -456,21 +456,21 @@ pub(crate) fn limit(ledger: &mut TestLedger, per: LimitPer, units: u128) {
 fn a_velocity_limit_covers_book_transfers_within_its_window() {
     let mut ledger = exchange();
     limit(&mut ledger, LimitPer::Client, 1_000);
-    carry_out(&mut ledger, &sale("a", 600));
+    post_book_transfer(&mut ledger, &sale("a", 600));
     let refusal = ledger.execute(propose(&ledger, &sale("b", 401))).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::Policy);
     let total = ReasonParam::Amount(LTC.amount(Amount::new(1_001)));
     assert_eq!(refusal.reason.root_cause().param("total"), Some(&total));
-    carry_out(&mut ledger, &sale("b", 400));
+    post_book_transfer(&mut ledger, &sale("b", 400));
     // Other clients, other assets and withdrawals have limits of their own.
-    carry_out(&mut ledger, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
-    carry_out(&mut ledger, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
+    post_book_transfer(&mut ledger, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
+    post_book_transfer(&mut ledger, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
     ledger.approve_transfer(1, LTC_WALLET, 5_000);
     // Usage is summed by the hour, so it takes up to an extra hour to leave the window.
     ledger.wait(86_400);
     refused(&mut ledger, &sale("e", 1), ErrorCode::Policy);
     ledger.wait(3_600);
-    carry_out(&mut ledger, &sale("e", 1_000));
+    post_book_transfer(&mut ledger, &sale("e", 1_000));
 }
 
 #[test]
@@ -496,7 +496,7 @@ fn a_book_transfer_limit_applies_to_the_clients_in_its_scope() {
         max,
         Scope { clients: [BUYER].into(), ..Scope::default() },
     );
-    carry_out(&mut ledger, &sale("a", 1_000));
+    post_book_transfer(&mut ledger, &sale("a", 1_000));
     refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), ErrorCode::Policy);
 }
 
@@ -508,7 +508,7 @@ fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
     refused(&mut ledger, &sale("a", 1), ErrorCode::Policy);
     // At this price, one base unit is worth one cent.
     ledger.execute(rules::quote(&ledger, 100_000_000)).unwrap();
-    carry_out(&mut ledger, &sale("a", 999));
+    post_book_transfer(&mut ledger, &sale("a", 999));
     refused(&mut ledger, &sale("b", 2), ErrorCode::Policy);
 }
 
@@ -517,7 +517,7 @@ fn a_proof_of_reserves_includes_only_earlier_book_transfers() {
     let mut ledger = traded();
     ledger.execute(governance::propose(&ledger, 1, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    carry_out(&mut ledger, &sale("later", 7_000));
+    post_book_transfer(&mut ledger, &sale("later", 7_000));
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut owed_to_buyer = BTreeMap::new();
     let built = Claims::from_state(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
@@ -566,7 +566,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     ] {
         let accounts = open_accounts(&mut ledger, asset, 1_000);
         let (sellers, buyers) = accounts.split_at(500);
-        carry_out(&mut ledger, &to_each(&format!("funds-{asset}"), payer, sellers, units));
+        post_book_transfer(&mut ledger, &to_each(&format!("funds-{asset}"), payer, sellers, units));
         let usual = sale(&format!("trades-{}", book_transfers.len()), 0);
         book_transfers.push(BookTransfer {
             from: side(sellers, units),
@@ -576,7 +576,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     }
     let start = ledger.history.len();
     for book_transfer in &book_transfers {
-        carry_out(&mut ledger, book_transfer);
+        post_book_transfer(&mut ledger, book_transfer);
     }
     let day = &ledger.history[start..];
     let bytes = stored_bytes(day);

@@ -246,7 +246,7 @@ fn book_transfers_of_a_list_must_fit_a_velocity_limit_together() {
 #[test]
 fn two_book_transfers_in_a_list_cannot_repay_the_same_overdraft() {
     let mut ledger = exchange();
-    book_transfers::carry_out(&mut ledger, &sale("everything", INITIAL_BALANCE));
+    book_transfers::post_book_transfer(&mut ledger, &sale("everything", INITIAL_BALANCE));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let back = |external_id| between(external_id, BUYER_LTC, LTC_ACCOUNT, 400_000);

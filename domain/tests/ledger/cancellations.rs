@@ -180,10 +180,13 @@ fn a_book_transfer_cannot_move_a_cancellations_refund() {
         &book_transfers::sale("trades", 1_798_201),
         ErrorCode::Cancellation,
     );
-    book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_798_200));
+    book_transfers::post_book_transfer(
+        &mut ledger.clone(),
+        &book_transfers::sale("trades", 1_798_200),
+    );
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 2, transaction_id(1, 2));
-    book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 1_797_700));
+    book_transfers::post_book_transfer(&mut ledger, &book_transfers::sale("trades", 1_797_700));
 }
 
 /// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a
@@ -204,7 +207,7 @@ fn a_hold_does_not_cover_a_cancellations_refund() {
         &book_transfers::sale("trades", 798_201),
         ErrorCode::Cancellation,
     );
-    book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 798_200));
+    book_transfers::post_book_transfer(&mut ledger, &book_transfers::sale("trades", 798_200));
 }
 
 /// Observers are independent services that attest on-chain events, so their attestation removes the
@@ -222,7 +225,10 @@ fn the_refund_of_an_attested_cancellation_is_unrestricted() {
         &[FIRST, SECOND],
     );
     ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
-    book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_799_200));
+    book_transfers::post_book_transfer(
+        &mut ledger.clone(),
+        &book_transfers::sale("trades", 1_799_200),
+    );
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.execute(spend(&ledger, 2, other_deposit())).unwrap();
 }

@@ -123,7 +123,7 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
     set_buyer(&mut ledger, 1, for_a_week);
     book_transfers::refused(&mut ledger, &sale("a", 1_000), ErrorCode::ClientInactive);
     set(&mut ledger, 2, for_a_day);
-    book_transfers::carry_out(&mut ledger, &sale("a", 1_000));
+    book_transfers::post_book_transfer(&mut ledger, &sale("a", 1_000));
     ledger.wait(DAY_S);
     book_transfers::refused(&mut ledger, &sale("b", 1_000), ErrorCode::ReviewOverdue);
     let since = ledger.now;

@@ -25,7 +25,7 @@ fn history() -> &'static [RecordedEntry] {
         let proposal = ProposalId(Uuid::from_u128(0x9a));
         crate::policy::enact(&mut ledger, proposal, |_| ());
         book_transfers::allow(&mut ledger, "board");
-        book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 1_000));
+        book_transfers::post_book_transfer(&mut ledger, &book_transfers::sale("trades", 1_000));
         ledger.execute(Command::RollBackLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
             ledger.start_signing(n, wallet, 500_000);

@@ -141,7 +141,7 @@ fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
 
 /// Takes an internal transfer from request to confirmation, with a network fee of 500. `n` selects
 /// its txid and block.
-fn carry_out(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
+fn complete_transfer(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
     sign_and_broadcast(ledger, n, requested);
@@ -184,7 +184,7 @@ fn a_deposit_is_credited_immediately_but_spendable_only_after_its_sweep() {
     };
     assert_eq!(free(&ledger), 100_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut ledger, 1, sweep);
+    complete_transfer(&mut ledger, 1, sweep);
     assert_eq!(free(&ledger), 149_500);
     assert!(at(&ledger, CLIENT_PATH).balance_in(ETH).amount.is_zero());
     // Only the gas account is charged. The ledger balances without a posting for the swept amount.
@@ -208,11 +208,11 @@ fn each_token_deposit_gets_one_gas_top_up() {
     ] {
         ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::InternalTransfer);
     }
-    carry_out(&mut ledger, 1, first.clone());
+    complete_transfer(&mut ledger, 1, first.clone());
     assert_eq!(at(&ledger, CLIENT_PATH).balance_in(ETH).free(), Amount::new(500));
     ledger.refused(Command::RequestInternalTransfer(first), ErrorCode::InternalTransfer);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
-    carry_out(&mut ledger, 2, usdc_there);
+    complete_transfer(&mut ledger, 2, usdc_there);
     assert_eq!(
         at(&ledger, AddressPath::OMNIBUS).balance_in(tokens::usdc()).free(),
         Amount::new(1_000)
@@ -239,7 +239,7 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     let token = usdc(&mut ledger, 2, 1_000);
     let requested = gas(TransferId::for_gas(token, ledger.now), 500, 500);
     let transfer = requested.intent.transfer;
-    carry_out(&mut ledger, 1, requested);
+    complete_transfer(&mut ledger, 1, requested);
     ledger.execute(Command::FinalizeTransfer { transfer }).unwrap();
     // The txid of the top-up.
     let locator = txid(0x81);
@@ -325,7 +325,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
     // Each sweep reserves 1 000 but is charged only its authorized fee of 500, so three fit into
     // the daily 2 000.
     for n in 1..=3 {
-        carry_out(&mut ledger, n, collect(n));
+        complete_transfer(&mut ledger, n, collect(n));
     }
     ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).unwrap();
     crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::cancel_on_chain(3));
@@ -397,7 +397,7 @@ fn a_deposit_and_its_sweep_can_both_be_reverted() {
     let mut ledger = ledger_with_gas_station();
     let deposit = native_deposit(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut ledger, 1, sweep);
+    complete_transfer(&mut ledger, 1, sweep);
     let balances = |ledger: &TestLedger| {
         let [omnibus_address, client_address] =
             [AddressPath::OMNIBUS, CLIENT_PATH].map(|path| at(ledger, path).balance_in(ETH));

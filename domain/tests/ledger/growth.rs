@@ -56,9 +56,9 @@ const KINDS: [Kind; 8] = [
         let plan = CeremonyPlan { key: KeyId(id(6, n)), ..frost_plan() };
         let cosigners = Vec::new();
         let expires_at = ledger.in_an_hour();
-        let ask =
+        let build_request =
             Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
-        vec![ask, Command::CancelProposal { proposal, user: INITIATOR }]
+        vec![build_request, Command::CancelProposal { proposal, user: INITIATOR }]
     }),
     ("a signer that comes and goes", 0, |ledger, _| {
         let signer = signer(1);
@@ -94,7 +94,7 @@ fn state_growth_per_item_is_bounded_without_a_quorum() {
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
     let mut ledger = TestLedger::with_officers();
     let kept = |ledger: &TestLedger| serde_json::to_vec(&ledger.state).unwrap().len();
-    for (what, most, write) in KINDS {
+    for (what, max, write) in KINDS {
         let before = kept(&ledger);
         for n in 0..MANY {
             for command in write(&ledger, n) {
@@ -102,7 +102,7 @@ fn state_growth_per_item_is_bounded_without_a_quorum() {
             }
         }
         let each = (kept(&ledger) - before) / usize::try_from(MANY).unwrap();
-        assert!(each <= most, "the state retains {each} bytes for {what}");
+        assert!(each <= max, "the state retains {each} bytes for {what}");
     }
     let events: usize = ledger.history.iter().map(|recorded| recorded.events.len()).sum();
     assert!(events > 20_000, "{events} events");
@@ -150,10 +150,10 @@ fn at_most_10_000_withdrawals_of_a_client_wait_for_approval() {
     // Fill the index directly instead of making 10 000 requests.
     let waiting = (1..=10_000).map(|n| (CLIENT, TransferId(id(8, n))));
     ledger.state.waiting_transfers.extend(waiting);
-    let ask = request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange");
-    ledger.refused(ask.clone(), ErrorCode::CountLimit);
+    let build_request = request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange");
+    ledger.refused(build_request.clone(), ErrorCode::CountLimit);
     ledger.state.waiting_transfers.pop_last();
-    ledger.write(ask).unwrap();
+    ledger.write(build_request).unwrap();
 }
 
 /// Policy proposals have a lower limit because each can be as large as 1 MiB.
@@ -169,19 +169,19 @@ fn a_user_has_at_most_10_open_proposals_for_a_policy() {
 #[test]
 fn a_user_has_at_most_1_000_open_proposals_of_other_kinds() {
     let mut ledger = TestLedger::with_officers();
-    let ask = |ledger: &TestLedger, n| {
+    let build_request = |ledger: &TestLedger, n| {
         // The key request from `KINDS`, without its cancellation.
         let (_, _, write) = KINDS[5];
         write(ledger, n).swap_remove(0)
     };
     for n in 1..=1_000 {
-        ledger.write(ask(&ledger, n)).unwrap();
+        ledger.write(build_request(&ledger, n)).unwrap();
     }
-    ledger.refused(ask(&ledger, 1_001), ErrorCode::CountLimit);
+    ledger.refused(build_request(&ledger, 1_001), ErrorCode::CountLimit);
     // Withdrawals don't count towards this limit, and canceling a proposal frees a slot.
     ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
     ledger
         .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), user: INITIATOR })
         .unwrap();
-    ledger.write(ask(&ledger, 1_001)).unwrap();
+    ledger.write(build_request(&ledger, 1_001)).unwrap();
 }

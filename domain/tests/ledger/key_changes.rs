@@ -108,7 +108,7 @@ fn epoch(ledger: &TestLedger) -> u32 {
 }
 
 /// Runs a key change as proposal `n`, from the request to the last confirmation.
-fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
+fn complete_change(ledger: &mut TestLedger, n: u128, change: KeyChange) {
     ledger.execute(request_change(ledger, n, change)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
     let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
@@ -136,7 +136,7 @@ pub(crate) fn everything() -> TestLedger {
     let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: any_failure() };
     ledger.execute(retry).unwrap();
     ledger.execute(Command::FailKeyChange { key: FROST_KEY, reason: any_failure() }).unwrap();
-    carry_out(&mut ledger, 3, replace(3, 5, [1, 2]));
+    complete_change(&mut ledger, 3, replace(3, 5, [1, 2]));
     let retire = SignerChange::Retire { signer: signer(3) };
     ledger.execute(propose(&ledger, 4, Subject::Signers(retire))).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
@@ -150,9 +150,9 @@ pub(crate) fn everything() -> TestLedger {
 fn refresh_and_reshare_preserve_the_public_key() {
     let mut ledger = TestLedger::with_officers();
     let before = ledger.state.keys[&FROST_KEY].active().unwrap().clone();
-    carry_out(&mut ledger, 1, refresh([1, 2]));
-    carry_out(&mut ledger, 2, replace(3, 4, [1, 2]));
-    carry_out(&mut ledger, 3, drop_one(1, [2, 4]));
+    complete_change(&mut ledger, 1, refresh([1, 2]));
+    complete_change(&mut ledger, 2, replace(3, 4, [1, 2]));
+    complete_change(&mut ledger, 3, drop_one(1, [2, 4]));
     let after = ledger.state.keys[&FROST_KEY].active().unwrap();
     assert_eq!((&after.public_key, after.wallet), (&before.public_key, before.wallet));
     assert_eq!(after.plan.threshold, before.plan.threshold);
@@ -160,7 +160,7 @@ fn refresh_and_reshare_preserve_the_public_key() {
     assert_eq!(after.index_of(signer(4)), Some(3), "it inherits the replaced signer's index");
     // The next signer to join gets the vacant index.
     let joining = Some(Joining { signer: signer(1), index: 1 });
-    carry_out(&mut ledger, 4, KeyChange { joining, ..refresh([2, 4]) });
+    complete_change(&mut ledger, 4, KeyChange { joining, ..refresh([2, 4]) });
     assert_eq!(participants(&ledger), vec![signer(1), signer(2), signer(4)]);
 }
 
@@ -240,7 +240,7 @@ fn a_failed_change_leaves_the_key_as_it_was() {
     ledger.execute(published(signer(1), 3, 1)).unwrap();
     ledger.execute(fail()).unwrap();
     assert_eq!((epoch(&ledger), participants(&ledger)), (1, [1, 2, 3].map(signer).to_vec()));
-    carry_out(&mut ledger, 2, refresh([1, 2]));
+    complete_change(&mut ledger, 2, refresh([1, 2]));
     assert_eq!(epoch(&ledger), 4);
 }
 
@@ -250,7 +250,7 @@ fn a_quarantined_key_is_refreshed_and_then_released() {
     let quarantined =
         strongroom_domain::key::Quarantined { reason: any_failure(), culprit: Some(signer(3)) };
     ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
-    carry_out(&mut ledger, 1, drop_one(3, [1, 2]));
+    complete_change(&mut ledger, 1, drop_one(3, [1, 2]));
     assert!(matches!(ledger.state.keys[&FROST_KEY], Key::Quarantined(_)));
     ledger.execute(propose(&ledger, 2, ReleaseKey { key: FROST_KEY }.into())).unwrap();
     ledger.approve(proposal_id(2), &[ANN, BEN]);
@@ -267,7 +267,7 @@ fn may_fail(ledger: &TestLedger, signers: &[u8]) -> Result<(), Refusal> {
 fn a_withdrawal_fails_only_if_replaced_signers_have_abstained_too() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    carry_out(&mut ledger, 1, replace(3, 4, [1, 2]));
+    complete_change(&mut ledger, 1, replace(3, 4, [1, 2]));
     assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
     // The attempt named 1 and 3. They may have signed, regardless of who holds the key now.
     for others in [&[2, 4][..], &[1, 2], &[1, 4], &[1, 2, 4]] {
@@ -388,7 +388,7 @@ fn enrolling_and_retiring_signers_also_updates_the_witnesses() {
     assert!(!ledger.state.governance.in_force().unwrap().signers.contains_key(&signer(5)));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before + 1);
-    carry_out(&mut ledger, 2, replace(3, 5, [1, 2]));
+    complete_change(&mut ledger, 2, replace(3, 5, [1, 2]));
     ledger.execute(propose(&ledger, 3, retire(3))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before);

@@ -267,7 +267,7 @@ fn authorize(ledger: &mut TestLedger, n: u8) {
 }
 
 /// Authorizes, signs and confirms approved transfer `n`, with a network fee of 400.
-fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
+fn complete_transfer(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
     authorize(ledger, n);
     ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
@@ -280,7 +280,7 @@ fn paid_to_node() -> TestLedger {
     let mut ledger = ledger_with_empty_node();
     ledger.execute(request_transfer(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-    carry_out(&mut ledger, 1, 400_000, Some(899_600));
+    complete_transfer(&mut ledger, 1, 400_000, Some(899_600));
     ledger
 }
 
@@ -296,10 +296,10 @@ fn refilled() -> TestLedger {
 pub(crate) fn paid() -> TestLedger {
     let mut ledger = refilled();
     ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
-    carry_out(&mut ledger, 2, 300_000, None);
+    complete_transfer(&mut ledger, 2, 300_000, None);
     ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
-    carry_out(&mut ledger, 3, 50_000, None);
+    complete_transfer(&mut ledger, 3, 50_000, None);
     ledger
 }
 
@@ -404,7 +404,7 @@ fn a_book_transfer_cannot_move_the_funds_that_back_the_node() {
     book_transfers::allow(&mut ledger, "board");
     let too_much = book_transfers::between("interest", HOUSE, PAYER, 599_601);
     book_transfers::refused(&mut ledger, &too_much, ErrorCode::OwnNode);
-    book_transfers::carry_out(
+    book_transfers::post_book_transfer(
         &mut ledger,
         &book_transfers::between("interest", HOUSE, PAYER, 599_600),
     );
@@ -606,7 +606,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
     let mut ledger = refilled();
     for (n, to, amount) in [(2, PEER, 300_000), (3, CHANNEL, 0)] {
         ledger.execute(Command::RequestInternalTransfer(channel(n, to, amount))).unwrap();
-        carry_out(&mut ledger, n, amount, None);
+        complete_transfer(&mut ledger, n, amount, None);
     }
     assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (998_800, 399_200));
     assert_eq!(total(&ledger, PAYER), 300_000);
@@ -635,7 +635,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
         .unwrap();
     ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
-    carry_out(&mut ledger, 3, 50_000, None);
+    complete_transfer(&mut ledger, 3, 50_000, None);
     assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (249_600, 349_600));
     assert_eq!(
         refusal(&ledger, 4),
@@ -651,7 +651,7 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
     let first = invoiced(&ledger, 2, 30 * 86_400);
     ledger.execute(request_transfer(&ledger, 2, first.clone())).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
-    carry_out(&mut ledger, 2, 50_000, None);
+    complete_transfer(&mut ledger, 2, 50_000, None);
     ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
     wait_until_pruned(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(2)));

@@ -92,11 +92,11 @@ fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
 fn a_response_is_looked_up_by_its_request() {
     let ledger = recorded();
     let offline_session = ledger.state.signers[&signer(1)].offline_session.as_ref().unwrap();
-    let ask = |attempt| {
+    let build_request = |attempt| {
         offline_session.response_to(&SignerRequest::SignAlone { transfer: transfer(1), attempt })
     };
-    assert!(matches!(ask(1), Some(SignerResponse::Refused(_))));
-    assert_eq!(ask(2), None);
+    assert!(matches!(build_request(1), Some(SignerResponse::Refused(_))));
+    assert_eq!(build_request(2), None);
 }
 
 #[test]

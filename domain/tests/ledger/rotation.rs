@@ -176,7 +176,7 @@ fn confirm_rotation_transfer(n: u8, amount: Amount) -> Command {
 }
 
 /// Takes a rotation transfer from request to confirmation, and returns its amount.
-fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
+fn complete_transfer(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     let requested = rotation_transfer(ledger, n, wallet);
     let amount = requested.intent.amount;
     ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
@@ -193,7 +193,7 @@ pub(crate) fn everything() -> TestLedger {
     let mut ledger = ready();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         rotate(&mut ledger, n.into(), rotation(wallet));
-        carry_out(&mut ledger, n, wallet);
+        complete_transfer(&mut ledger, n, wallet);
         ledger.execute(Command::RetireKey { wallet }).unwrap();
     }
     ledger
@@ -228,7 +228,7 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
         let payer = rotation(wallet).fee_account;
         let before = (account_total(&ledger, payer), account_total(&ledger, BYSTANDER));
         rotate(&mut ledger, n.into(), rotation(wallet));
-        carry_out(&mut ledger, n, wallet);
+        complete_transfer(&mut ledger, n, wallet);
         assert_eq!(
             (account_total(&ledger, payer), account_total(&ledger, BYSTANDER)),
             (before.0 - 500, before.1)
@@ -413,7 +413,7 @@ fn own_address(ledger: &mut TestLedger) -> Address {
 fn a_rotated_wallets_remainder_needs_an_ordinary_withdrawal() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
-    carry_out(&mut ledger, 1, LTC_WALLET);
+    complete_transfer(&mut ledger, 1, LTC_WALLET);
     ledger.deposit(LTC_WALLET, 7, 20_999);
     let left = |ledger: &TestLedger| {
         let active_wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
@@ -508,7 +508,7 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     let Key::Active(active) = &ledger.state.keys[&FROST_KEY] else { panic!() };
     assert!(active.retired);
     ledger.deposit(LTC_WALLET, 7, 70_000);
-    let late = carry_out(&mut ledger, 8, LTC_WALLET);
+    let late = complete_transfer(&mut ledger, 8, LTC_WALLET);
     assert_eq!(late, Amount::new(70_000));
 }
 
@@ -595,7 +595,7 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
         ErrorCode::Frozen,
     );
     let before = ledger.state.usage.clone();
-    carry_out(&mut ledger, 1, LTC_WALLET);
+    complete_transfer(&mut ledger, 1, LTC_WALLET);
     assert_eq!(ledger.state.usage, before);
 }
 

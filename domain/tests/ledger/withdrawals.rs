@@ -193,9 +193,9 @@ fn an_amount_that_includes_the_fee_must_exceed_the_max_fee() {
         })
     };
     let nothing = subtracting_fee(1_000);
-    let least = subtracting_fee(1_001);
+    let min = subtracting_fee(1_001);
     ledger.refused(nothing, ErrorCode::MaxFee);
-    ledger.execute(least).unwrap();
+    ledger.execute(min).unwrap();
 }
 
 #[test]

@@ -108,13 +108,13 @@ impl Bench {
             let mut ratios: Vec<_> =
                 rates(&timings).iter().zip(&base).map(|(rate, base)| rate / base * 100.0).collect();
             let (rate, slowest, fastest) = spread(&mut rates(&timings));
-            let (ratio, least, most) = spread(&mut ratios);
+            let (ratio, min, max) = spread(&mut ratios);
             let mut taken: Vec<_> = timings.into_iter().flat_map(|timings| timings.taken).collect();
             taken.sort_unstable();
             let milliseconds = |percent| percentile(&taken, percent).as_secs_f64() * 1000.0;
             println!(
                 "{writers:>7} {:>10} {rate:>9.0} ({slowest:>6.0} to {fastest:>6.0}) {:>7.2} \
-                 {:>7.2}   {ratio:>4.0} % ({least:.0} to {most:.0})",
+                 {:>7.2}   {ratio:>4.0} % ({min:.0} to {max:.0})",
                 filled.size,
                 milliseconds(50),
                 milliseconds(99),

@@ -15,12 +15,12 @@ pub enum OpenError {
         path: PathBuf,
     },
     /// This binary links a SQLite version that can corrupt a log.
-    #[error("this binary uses SQLite {actual}, but needs at least {least}")]
+    #[error("this binary uses SQLite {actual}, but needs at least {min}")]
     SqliteTooOld {
         /// The linked version in SQLite's numeric form, such as 3051003 for 3.51.3.
         actual: i32,
         /// The minimum version, in the same form.
-        least: i32,
+        min: i32,
     },
     /// The file or database doesn't contain an event log.
     #[error("this is not a Strongroom event log")]

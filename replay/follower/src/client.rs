@@ -79,7 +79,7 @@ impl Client {
     /// Returns at most [`PAGE`] entries after a position. If there are none, it waits for up to `wait_s` seconds.
     pub async fn entries(&self, after: u64, wait_s: u64) -> Result<Vec<RawEntry>, AskError> {
         let path = format!("/api/v1/events?limit={PAGE}&after={after}&wait_s={wait_s}");
-        let (status, body) = self.ask(Method::GET, &path, None).await?;
+        let (status, body) = self.request(Method::GET, &path, None).await?;
         let page: Page = self.read(status, &body)?;
         let pair = |FeedEntry { entry, payload }| RawEntry {
             entry: entry.into_bytes(),
@@ -90,13 +90,13 @@ impl Client {
 
     /// Returns the newest checkpoint. `None` if there is none now.
     pub async fn checkpoint(&self) -> Result<Option<String>, AskError> {
-        let (status, body) = self.ask(Method::GET, "/checkpoint", None).await?;
+        let (status, body) = self.request(Method::GET, "/checkpoint", None).await?;
         Ok(status.is_success().then(|| String::from_utf8_lossy(&body).into_owned()))
     }
 
     /// Reads a report. Nothing proves what it says.
     pub async fn get(&self, path: &str) -> Result<Value, AskError> {
-        let (status, response) = self.ask(Method::GET, path, None).await?;
+        let (status, response) = self.request(Method::GET, path, None).await?;
         self.read(status, &response)
     }
 
@@ -108,7 +108,7 @@ impl Client {
         body: &Value,
     ) -> Result<Value, AskError> {
         let (status, response) =
-            self.ask(Method::POST, path, Some((idempotency_key, body))).await?;
+            self.request(Method::POST, path, Some((idempotency_key, body))).await?;
         self.read(status, &response)
     }
 
@@ -133,7 +133,7 @@ impl Client {
         })
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,

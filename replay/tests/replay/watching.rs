@@ -51,7 +51,7 @@ fn served(directory: &Path) -> Served {
 }
 
 impl Served {
-    fn ask(&self, method: &str, path: &str, body: &str) -> (u16, String, String) {
+    fn request(&self, method: &str, path: &str, body: &str) -> (u16, String, String) {
         let mut stream = std::net::TcpStream::connect(&self.address).unwrap();
         let length = body.len();
         write!(
@@ -68,7 +68,7 @@ impl Served {
 
     fn add(&self, old: u64, proof: Vec<Digest>, head: TreeHead) -> (u16, String, String) {
         let request = AddCheckpoint { old, proof, checkpoint: signed(head) };
-        self.ask("POST", "/add-checkpoint", &request.to_string())
+        self.request("POST", "/add-checkpoint", &request.to_string())
     }
 }
 
@@ -110,7 +110,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
         witness_policy().logs()[0].origin().as_str().as_bytes(),
     );
     let monitored = format!("/{hash}/checkpoint");
-    assert_eq!(witness.ask("GET", &monitored, "").0, 404, "nothing was cosigned");
+    assert_eq!(witness.request("GET", &monitored, "").0, 404, "nothing was cosigned");
     let first = tree_head(&pairs[..10]);
     let (status, _, lines) = witness.add(0, Vec::new(), first);
     assert_eq!(status, 200, "{lines}");
@@ -147,24 +147,24 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(witness.add(10, Vec::new(), other).0, 422);
     assert_eq!(witness.add(0, Vec::new(), other).0, 409);
     assert_eq!(witness.add(10, proof, tree_head(&pairs)).0, 200);
-    let (status, _, shown) = witness.ask("GET", &monitored, "");
+    let (status, _, shown) = witness.request("GET", &monitored, "");
     assert_eq!(status, 200);
     let shown: strongroom_eventlog::Note = shown.parse().unwrap();
     assert_eq!(witness_policy().logs()[0].verify(&shown).unwrap().head(), tree_head(&pairs));
     assert!(public.signed(&shown).unwrap().is_some());
 
     // Malformed requests, and logs that it doesn't watch.
-    let (status, _, _) = witness.ask("POST", "/add-checkpoint", "old x\n");
+    let (status, _, _) = witness.request("POST", "/add-checkpoint", "old x\n");
     assert_eq!(status, 400);
     let request = request(first).to_string();
     let stranger = request.replace("\nstrongroom/", "\nelsewhere/");
-    assert_eq!(witness.ask("POST", "/add-checkpoint", &stranger).0, 404);
+    assert_eq!(witness.request("POST", "/add-checkpoint", &stranger).0, 404);
     let last = request.trim_end().len() - 8;
     let unsigned = format!("{}AAAA{}", &request[..last], &request[last + 4..]);
-    assert_eq!(witness.ask("POST", "/add-checkpoint", &unsigned).0, 403);
-    assert_eq!(witness.ask("GET", "/add-checkpoint", "").0, 404);
-    assert_eq!(witness.ask("PUT", "/add-checkpoint", "").0, 405);
-    let (status, _, _) = witness.ask("POST", "/add-checkpoint", &"x".repeat(2_000_000));
+    assert_eq!(witness.request("POST", "/add-checkpoint", &unsigned).0, 403);
+    assert_eq!(witness.request("GET", "/add-checkpoint", "").0, 404);
+    assert_eq!(witness.request("PUT", "/add-checkpoint", "").0, 405);
+    let (status, _, _) = witness.request("POST", "/add-checkpoint", &"x".repeat(2_000_000));
     assert_eq!(status, 413);
 }
 

@@ -92,7 +92,7 @@ impl Soak {
         mining(networks, self.block, || {
             std::thread::scope(|scope| {
                 let began = Instant::now();
-                let asking = scope.spawn(|| self.ask(desk, wallets, count));
+                let asking = scope.spawn(|| self.request(desk, wallets, count));
                 std::thread::sleep(self.calm.saturating_sub(began.elapsed()));
                 let storm = now();
                 let outages = FaultInjector::new(server, signers, proxies).run(failures);
@@ -103,7 +103,7 @@ impl Soak {
 
     /// Requests `count` withdrawals on each wallet at a fixed rate, without waiting for earlier
     /// ones.
-    fn ask(&self, desk: &Desk, wallets: &[SoakWallet], count: usize) -> Vec<SoakWithdrawal> {
+    fn request(&self, desk: &Desk, wallets: &[SoakWallet], count: usize) -> Vec<SoakWithdrawal> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let patience = self.calm + self.failures.length + TIMEOUT;
         runtime.expect("a runtime").block_on(async {

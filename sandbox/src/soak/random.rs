@@ -26,9 +26,9 @@ impl Random {
     }
 
     /// In steps of one millisecond. Both limits are included.
-    pub(super) fn between(&mut self, least: Duration, most: Duration) -> Duration {
-        let span = most.saturating_sub(least).as_millis();
+    pub(super) fn between(&mut self, min: Duration, max: Duration) -> Duration {
+        let span = max.saturating_sub(min).as_millis();
         let span = u64::try_from(span).expect("a short time").saturating_add(1);
-        least + Duration::from_millis(self.next() % span)
+        min + Duration::from_millis(self.next() % span)
     }
 }

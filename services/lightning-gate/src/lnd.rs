@@ -320,7 +320,7 @@ impl Lnd {
         request.header("Grpc-Metadata-macaroon", self.macaroon.expose())
     }
 
-    async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, LndError> {
+    async fn send_json<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, LndError> {
         let response = request.timeout(RESPONSE_TIMEOUT).send().await.map_err(unavailable)?;
         let status = response.status();
         let bytes = response.bytes().await.map_err(unavailable)?;
@@ -333,7 +333,7 @@ impl Lnd {
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, LndError> {
-        self.ask(self.request(Method::GET, path)).await
+        self.send_json(self.request(Method::GET, path)).await
     }
 
     /// Reads one field of a response.
@@ -342,7 +342,7 @@ impl Lnd {
     }
 
     async fn post(&self, path: &str, body: &Value) -> Result<Value, LndError> {
-        self.ask(self.request(Method::POST, path).json(body)).await
+        self.send_json(self.request(Method::POST, path).json(body)).await
     }
 
     /// Sends a request whose response has parts. lnd sends nothing before the first part, so this can take as long.
@@ -430,7 +430,7 @@ impl Lnd {
     pub async fn estimate(&self, to: &Address, amount: Amount) -> Result<Estimate, LndError> {
         let payment = (format!("AddrToAmount[{to}]"), amount.to_string());
         let query = [payment, ("target_conf".to_owned(), CONFIRMATION_TARGET.to_owned())];
-        self.ask(self.request(Method::GET, "/v1/transactions/fee").query(&query)).await
+        self.send_json(self.request(Method::GET, "/v1/transactions/fee").query(&query)).await
     }
 
     /// The present fee rate, in satoshis per virtual byte.

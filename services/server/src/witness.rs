@@ -39,7 +39,7 @@ impl HttpWitness {
     }
 
     /// Fails if the witness doesn't respond.
-    async fn ask(&self, submission: &Submission) -> Result<CosignOutcome, HttpError> {
+    async fn request(&self, submission: &Submission) -> Result<CosignOutcome, HttpError> {
         let response = self.client.post(self.url.clone()).body(body(submission)).send().await?;
         let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE).cloned();
@@ -98,7 +98,7 @@ impl Witness for HttpWitness {
 
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(async {
-            self.ask(submission)
+            self.request(submission)
                 .await
                 .unwrap_or_else(|error| CosignOutcome::Unavailable(error.to_string()))
         })

@@ -83,7 +83,7 @@ impl Cluster {
     }
 
     /// Sends requests to several signers at once. Returns their responses in the same order.
-    pub(crate) fn ask(&mut self, requests: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
+    pub(crate) fn request(&mut self, requests: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
         // Send all requests before reading any response, so that the processes work in parallel.
         let mut responses = Vec::new();
         for (signer, request) in requests {
@@ -109,8 +109,8 @@ impl Cluster {
     }
 
     /// Sends the same request to all signers.
-    pub(crate) fn ask_all(&mut self, request: &SignerRequest) -> Vec<SignerResponse> {
-        self.ask((0..self.peers.len()).map(|signer| (signer, request.clone())).collect())
+    pub(crate) fn request_all(&mut self, request: &SignerRequest) -> Vec<SignerResponse> {
+        self.request((0..self.peers.len()).map(|signer| (signer, request.clone())).collect())
     }
 
     /// Builds the requests that bring signers up to date: the new entries, a checkpoint to cosign,
@@ -156,7 +156,7 @@ impl Cluster {
     /// Sends each request to all signers, and asserts that they accept it.
     pub(crate) fn send_to_all(&mut self, requests: Vec<SignerRequest>) {
         for request in requests {
-            for response in self.ask_all(&request) {
+            for response in self.request_all(&request) {
                 assert!(
                     matches!(
                         response,

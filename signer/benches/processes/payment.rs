@@ -41,7 +41,7 @@ impl Cluster {
     /// nothing is signed.
     pub(crate) fn add_stopped_payment(&mut self, wallet: &TestWallet) {
         wallet.fund(&mut self.ledger);
-        let transfer = wallet.ask_and_approve(&mut self.ledger).intent.transfer;
+        let transfer = wallet.request_and_approve(&mut self.ledger).intent.transfer;
         let reason = "a long history".to_owned();
         self.ledger.run(Command::StopTransfer { transfer, stopped: Stopped { user: OLA, reason } });
     }

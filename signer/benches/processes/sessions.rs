@@ -101,7 +101,7 @@ impl Cluster {
             let mut private_messages = Vec::new();
             let mut published = false;
             let mut ended = 0;
-            for (signer, response) in self.ids.clone().into_iter().zip(self.ask(requests)) {
+            for (signer, response) in self.ids.clone().into_iter().zip(self.request(requests)) {
                 match response {
                     SignerResponse::Stepped { message: package, private_messages: sealed } => {
                         private_messages.extend(sealed);
@@ -160,7 +160,7 @@ impl Cluster {
             let requests = signer_indexes.iter().map(request).collect();
             let mut round_broadcasts = Vec::new();
             let mut next = Vec::new();
-            for (signer, response) in signers.iter().copied().zip(self.ask(requests)) {
+            for (signer, response) in signers.iter().copied().zip(self.request(requests)) {
                 let SignerResponse::Stepped { message, private_messages } = response else {
                     panic!("{response:?}")
                 };

@@ -42,20 +42,20 @@ pub(crate) fn measure(kind: Kind) {
         let mut updating = Vec::new();
         for signer_request in cluster.updates() {
             // Only the first signer is measured. The second is needed for its nonce commitment.
-            updating.push(timed(|| cluster.ask(vec![(0, signer_request.clone())])).0);
-            cluster.ask(vec![(1, signer_request.clone()), (2, signer_request)]);
+            updating.push(timed(|| cluster.request(vec![(0, signer_request.clone())])).0);
+            cluster.request(vec![(1, signer_request.clone()), (2, signer_request)]);
         }
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
         let commit = frost_round(transfer, &session, 1, Vec::new());
-        let (committing, first) = timed(|| cluster.ask(vec![(0, commit.clone())]));
-        let second = cluster.ask(vec![(1, commit)]);
+        let (committing, first) = timed(|| cluster.request(vec![(0, commit.clone())]));
+        let second = cluster.request(vec![(1, commit)]);
         let both = cluster.ids.iter().copied().zip(first.into_iter().chain(second));
         let broadcasts = both.map(|(signer, response)| {
             let SignerResponse::Stepped { message, .. } = response else { panic!("{response:?}") };
             SignerBroadcast { signer, message }
         });
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());
-        let signing = timed(|| cluster.ask(vec![(0, sign)])).0;
+        let signing = timed(|| cluster.request(vec![(0, sign)])).0;
         let alone = timed(|| bare.sign_alone(&[u8::try_from(number).unwrap(); 32], &others)).0;
         // Complete the payment in a separate, unmeasured session.
         let signed = cluster.sign(&wallet, transfer);

@@ -50,12 +50,12 @@ pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhras
     let entropy = match source {
         SeedSource::Host => Secret::random(ENTROPY_BYTES),
         SeedSource::Dice => entropy_with_dice(screen)?,
-        SeedSource::Steel => return ask_for_mnemonic(screen),
+        SeedSource::Steel => return prompt_mnemonic(screen),
     };
     let mnemonic = SeedPhrase::from_entropy(&entropy)?;
     loop {
         show_mnemonic(&mnemonic, screen)?;
-        if ask_for_mnemonic(screen)?.entropy() == entropy {
+        if prompt_mnemonic(screen)?.entropy() == entropy {
             return Ok(mnemonic);
         }
         screen.print_line("These are other words. Compare the steel with the screen.")?;
@@ -102,7 +102,7 @@ fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), S
 }
 
 /// Prompts until the custodians type a mnemonic with a valid checksum.
-fn ask_for_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
+fn prompt_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     loop {
         let line = screen.prompt("Type all words from the steel, with spaces between them:")?;
         match SeedPhrase::parse(&SecretText::new(line.to_string())) {

@@ -36,8 +36,8 @@ fn mnemonics_of(split: &Split, who: &[u16]) -> BackupShards {
 fn choice() -> impl Strategy<Value = (u16, u16, BTreeSet<u16>)> {
     (2_u16..=10).prop_flat_map(|officers| {
         (2..=officers).prop_flat_map(move |threshold| {
-            let least = usize::from(threshold);
-            let who = proptest::collection::btree_set(1..=officers, least..=usize::from(officers));
+            let min = usize::from(threshold);
+            let who = proptest::collection::btree_set(1..=officers, min..=usize::from(officers));
             (Just(officers), Just(threshold), who)
         })
     })

@@ -129,8 +129,8 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), BoxError
 fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, BoxError> {
     let mut custodians = Vec::new();
     for id in ids {
-        let passphrase = ask_passphrase(screen, &format!("{id}, choose a passphrase, alone:"))?;
-        if ask_passphrase(screen, "Type it again:")? != passphrase {
+        let passphrase = prompt_passphrase(screen, &format!("{id}, choose a passphrase, alone:"))?;
+        if prompt_passphrase(screen, "Type it again:")? != passphrase {
             return Err(format!("{id} typed two different passphrases: start again").into());
         }
         custodians.push(Custodian { id: *id, passphrase });
@@ -140,7 +140,7 @@ fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodi
     Ok(custodians)
 }
 
-fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, BoxError> {
+fn prompt_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, BoxError> {
     let hidden_input = NoEcho::input()?;
     let typed = screen.prompt(question)?;
     drop(hidden_input);
@@ -170,7 +170,7 @@ fn choose_custodian(
     let number = screen.prompt(question)?.parse::<usize>().ok();
     let id = number.and_then(|number| ids.get(number.checked_sub(1)?));
     let id = *id.ok_or("no custodian has this number")?;
-    Ok(Custodian { id, passphrase: ask_passphrase(screen, "Your passphrase:")? })
+    Ok(Custodian { id, passphrase: prompt_passphrase(screen, "Your passphrase:")? })
 }
 
 /// Runs an offline signing session, from unlocking the signer to showing its responses.

@@ -238,7 +238,7 @@ impl Signer {
         screen: &mut Screen<'_>,
     ) -> Result<Option<SignerResponse>, OfflineSessionError> {
         if let SignerRequest::SignAlone { transfer, attempt } = *request {
-            match self.ask_custodians(transfer, attempt, custodians, screen)? {
+            match self.prompt_custodians(transfer, attempt, custodians, screen)? {
                 Decision::Sign => {}
                 Decision::Respond(refusal) => return Ok(Some(SignerResponse::Refused(refusal))),
                 Decision::Leave => return Ok(None),
@@ -257,7 +257,7 @@ impl Signer {
     }
 
     /// Displays a payment and, if it passes all checks, prompts the custodians for a decision.
-    fn ask_custodians(
+    fn prompt_custodians(
         &self,
         transfer: TransferId,
         attempt: u32,

@@ -211,15 +211,15 @@ impl TestWallet {
     }
 
     /// Requests a withdrawal, without approving it.
-    pub fn ask(&self, ledger: &mut TestLedger) -> TransferRequest {
+    pub fn request_withdrawal(&self, ledger: &mut TestLedger) -> TransferRequest {
         let (request, command) = self.request(ledger);
         ledger.run(command);
         request
     }
 
     /// Requests a withdrawal and approves it.
-    pub fn ask_and_approve(&self, ledger: &mut TestLedger) -> TransferRequest {
-        let request = self.ask(ledger);
+    pub fn request_and_approve(&self, ledger: &mut TestLedger) -> TransferRequest {
+        let request = self.request_withdrawal(ledger);
         ledger.reach_quorum(request.proposal);
         request
     }
@@ -286,7 +286,7 @@ impl TestWallet {
     #[track_caller]
     pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
         let utxo = self.fund(ledger);
-        let request = self.ask_and_approve(ledger);
+        let request = self.request_and_approve(ledger);
         self.authorize_honestly(ledger, &request, &utxo);
         request
     }

@@ -35,7 +35,7 @@ fn request(old: u64, ledger: &TestLedger, checkpoint: String) -> SignerRequest {
 fn a_signer_cosigns_the_growing_log() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
-    let first = cosigned(ask(&signer, &home.ledger.cosign(0)));
+    let first = cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let governance = home.ledger.state.governance.in_force().unwrap();
     let name = KeyName::new(&governance.witness_name(home.me)).unwrap();
     let key = governance.signers[&home.me].witness_key().unwrap().clone();
@@ -45,14 +45,17 @@ fn a_signer_cosigns_the_growing_log() {
     let before = home.ledger.size();
     home.ledger.grow(5);
     follow(&signer, &home.ledger);
-    let second = cosigned(ask(&signer, &home.ledger.cosign(before)));
+    let second = cosigned(send_request(&signer, &home.ledger.cosign(before)));
     let text = home.ledger.checkpoint().text().to_owned();
     assert!(key.verify(&text, &second[0]).is_ok());
     // As after a lost response: the server's retry conflicts, and then succeeds with the size that
     // the signer returned.
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &home.ledger.cosign(before)), SignerResponse::WitnessConflict { size });
-    cosigned(ask(&signer, &home.ledger.cosign(size)));
+    assert_eq!(
+        send_request(&signer, &home.ledger.cosign(before)),
+        SignerResponse::WitnessConflict { size }
+    );
+    cosigned(send_request(&signer, &home.ledger.cosign(size)));
 }
 
 #[test]
@@ -60,9 +63,9 @@ fn a_checkpoint_ahead_of_the_log_copy_is_not_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     home.ledger.grow(3);
-    refused(&ask(&signer, &home.ledger.cosign(0)), ErrorCode::SignerLogBehind);
+    refused(&send_request(&signer, &home.ledger.cosign(0)), ErrorCode::SignerLogBehind);
     follow(&signer, &home.ledger);
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
 }
 
 #[test]
@@ -71,15 +74,15 @@ fn an_older_checkpoint_is_not_cosigned_again() {
     let old = home.ledger.clone();
     home.ledger.grow(3);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &old.cosign(0)), SignerResponse::WitnessConflict { size });
+    assert_eq!(send_request(&signer, &old.cosign(0)), SignerResponse::WitnessConflict { size });
     let older = SignerRequest::Cosign {
         old: size,
         proof: Vec::new(),
         checkpoint: old.checkpoint().to_string(),
     };
-    refused(&ask(&signer, &older), ErrorCode::SignerCheckpoint);
+    refused(&send_request(&signer, &older), ErrorCode::SignerCheckpoint);
 }
 
 #[test]
@@ -90,17 +93,17 @@ fn a_fork_is_not_cosigned() {
     fork.grow(3);
     let signer = home.reader();
     // Nothing has been cosigned yet, so only the signer's own copy of the log reveals the fork.
-    refused(&ask(&signer, &fork.cosign(0)), ErrorCode::SignerLogFork);
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    refused(&send_request(&signer, &fork.cosign(0)), ErrorCode::SignerLogFork);
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
     refused(
-        &ask(&signer, &request(size, &fork, fork.checkpoint().to_string())),
+        &send_request(&signer, &request(size, &fork, fork.checkpoint().to_string())),
         ErrorCode::SignerLogFork,
     );
     home.ledger.grow(1);
     cosigned({
         follow(&signer, &home.ledger);
-        ask(&signer, &home.ledger.cosign(size))
+        send_request(&signer, &home.ledger.cosign(size))
     });
 }
 
@@ -108,7 +111,7 @@ fn a_fork_is_not_cosigned() {
 fn a_checkpoint_with_a_wrong_proof_is_not_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let old = home.ledger.size();
     home.ledger.grow(4);
     follow(&signer, &home.ledger);
@@ -116,11 +119,11 @@ fn a_checkpoint_with_a_wrong_proof_is_not_cosigned() {
     let mut wrong = consistency_proof(&home.ledger.entries, old);
     wrong.pop();
     let cut = SignerRequest::Cosign { old, proof: wrong.clone(), checkpoint: checkpoint.clone() };
-    refused(&ask(&signer, &cut), ErrorCode::SignerCheckpoint);
+    refused(&send_request(&signer, &cut), ErrorCode::SignerCheckpoint);
     wrong.push(strongroom_domain::Digest([1; 32]));
     let other = SignerRequest::Cosign { old, proof: wrong, checkpoint };
-    refused(&ask(&signer, &other), ErrorCode::SignerCheckpoint);
-    cosigned(ask(&signer, &home.ledger.cosign(old)));
+    refused(&send_request(&signer, &other), ErrorCode::SignerCheckpoint);
+    cosigned(send_request(&signer, &home.ledger.cosign(old)));
 }
 
 #[test]
@@ -131,13 +134,19 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let note: Note = whole.parse().unwrap();
     for kept in note.signatures() {
         let checkpoint = format!("{}\n{kept}", note.text());
-        refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
+        refused(
+            &send_request(&signer, &request(0, &home.ledger, checkpoint)),
+            ErrorCode::SignerCheckpoint,
+        );
     }
     // Signed by the wrong keys, malformed, and empty.
     let others = log_keys(LOG, 1).sign(tree_head(&home.ledger.entries), seconds(9)).unwrap();
     let another = others.note().to_string();
     for checkpoint in [another, whole.replace("\n\n", "\n"), String::new()] {
-        refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
+        refused(
+            &send_request(&signer, &request(0, &home.ledger, checkpoint)),
+            ErrorCode::SignerCheckpoint,
+        );
     }
     // Corrupt one of the two signatures.
     let mut lines: Vec<_> = whole.lines().map(str::to_owned).collect();
@@ -146,21 +155,27 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let other = if &last[at..=at] == "A" { "B" } else { "A" };
     last.replace_range(at..=at, other);
     let altered = format!("{}\n", lines.join("\n"));
-    refused(&ask(&signer, &request(0, &home.ledger, altered)), ErrorCode::SignerCheckpoint);
+    refused(
+        &send_request(&signer, &request(0, &home.ledger, altered)),
+        ErrorCode::SignerCheckpoint,
+    );
 }
 
 #[test]
 fn a_restarted_signer_remembers_what_it_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     // Dropping without `close` simulates a kill.
     drop(signer);
     let size = home.ledger.size();
     home.ledger.grow(2);
     let signer = home.reader();
-    assert_eq!(ask(&signer, &home.ledger.cosign(0)), SignerResponse::WitnessConflict { size });
-    cosigned(ask(&signer, &home.ledger.cosign(size)));
+    assert_eq!(
+        send_request(&signer, &home.ledger.cosign(0)),
+        SignerResponse::WitnessConflict { size }
+    );
+    cosigned(send_request(&signer, &home.ledger.cosign(size)));
 }
 
 #[test]
@@ -179,19 +194,22 @@ fn a_cosignature_is_remembered_even_if_the_response_was_lost() {
     signing_history.cosign(&mut signing_history.cosigned(), lost, head).unwrap();
     drop(signing_history);
     let signer = home.reader();
-    assert_eq!(ask(&signer, &home.ledger.cosign(0)), SignerResponse::WitnessConflict { size });
-    cosigned(ask(&signer, &home.ledger.cosign(size)));
+    assert_eq!(
+        send_request(&signer, &home.ledger.cosign(0)),
+        SignerResponse::WitnessConflict { size }
+    );
+    cosigned(send_request(&signer, &home.ledger.cosign(size)));
 }
 
 #[test]
 fn a_repeated_cosignature_is_not_written_again() {
     let home = SignerHome::connected();
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let journal = home.directory().join("journal");
     let before = std::fs::metadata(&journal).unwrap().len();
     for _ in 0..3 {
-        cosigned(ask(&signer, &home.ledger.cosign(home.ledger.size())));
+        cosigned(send_request(&signer, &home.ledger.cosign(home.ledger.size())));
     }
     assert_eq!(std::fs::metadata(&journal).unwrap().len(), before);
 }
@@ -202,7 +220,7 @@ fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let base = home.ledger.clone();
     home.ledger.grow(2);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     drop(signer);
     // Craft a journal with the cosignature but no verified head, and replace the log copy with a
     // fork. Only the cosigned root can reveal the mismatch.

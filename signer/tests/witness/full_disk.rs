@@ -68,7 +68,7 @@ fn a_signer_exits_if_it_cant_write_its_journal() {
     home.reader().close().unwrap();
     let last_log_line = run_until_exit(&home, &[home.ledger.cosign(0)]);
     assert!(last_log_line.contains("the journal stopped after a failed write"), "{last_log_line}");
-    cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
+    cosigned(send_request(&home.reader(), &home.ledger.cosign(0)));
 }
 
 #[test]
@@ -83,5 +83,5 @@ fn a_signer_exits_if_it_cant_write_its_log_copy() {
     };
     let last_log_line = run_until_exit(&home, &[extend, home.ledger.cosign(0)]);
     assert!(last_log_line.contains("the log copy stopped after a failed write"), "{last_log_line}");
-    cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
+    cosigned(send_request(&home.reader(), &home.ledger.cosign(0)));
 }

@@ -179,14 +179,14 @@ impl SignerHome {
 }
 
 /// Sends a request through the signer's JSON interface, and returns the response.
-pub(crate) fn ask(signer: &Signer, request: &SignerRequest) -> SignerResponse {
+pub(crate) fn send_request(signer: &Signer, request: &SignerRequest) -> SignerResponse {
     let response = signer.respond(&serde_json::to_vec(request).unwrap());
     serde_json::from_slice(&response).unwrap()
 }
 
 /// The head of the signer's copy of the log.
 pub(crate) fn head(signer: &Signer) -> Head {
-    match ask(signer, &SignerRequest::Status) {
+    match send_request(signer, &SignerRequest::Status) {
         SignerResponse::Status { head, .. } => head,
         other => panic!("{other:?}"),
     }
@@ -194,7 +194,7 @@ pub(crate) fn head(signer: &Signer) -> Head {
 
 /// Sends the entries of `ledger` that the signer lacks.
 pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
-    ask(
+    send_request(
         signer,
         &SignerRequest::Extend { entries: ledger.after(head(signer).position), signed_head: None },
     )

@@ -30,30 +30,30 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
     let request = SignerRequest::BeginCeremony { key };
-    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
-    let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
+    refused(&send_request(&signer, &request), ErrorCode::SignerNotWitnessed);
+    let covered = send_request(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
     assert_eq!(covered, SignerResponse::Witnessed { size: initialized });
-    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
+    refused(&send_request(&signer, &request), ErrorCode::SignerNotWitnessed);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
     assert_eq!(
-        ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
+        send_request(&signer, &SignerRequest::Checkpoint { checkpoint }),
         SignerResponse::Witnessed { size }
     );
-    assert_witness_checks_pass(&ask(&signer, &request));
+    assert_witness_checks_pass(&send_request(&signer, &request));
     // An older checkpoint doesn't reduce the witnessed size.
     assert_eq!(
-        ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
+        send_request(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
         SignerResponse::Witnessed { size }
     );
     // A later entry needs another checkpoint.
     let later = home.ledger.request_key(home.me);
     follow(&signer, &home.ledger);
     refused(
-        &ask(&signer, &SignerRequest::BeginCeremony { key: later }),
+        &send_request(&signer, &SignerRequest::BeginCeremony { key: later }),
         ErrorCode::SignerNotWitnessed,
     );
-    assert_witness_checks_pass(&ask(&signer, &request));
+    assert_witness_checks_pass(&send_request(&signer, &request));
 }
 
 /// Two of the three witnesses are enough for a single-signer key, but not for a key with a
@@ -64,8 +64,11 @@ fn a_higher_threshold_needs_more_witnesses() {
     let alone = home.ledger.request_key(home.me);
     let shared = home.ledger.request_multisig(home.me);
     let signer = home.reader();
-    ask(&signer, &SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
-    assert_witness_checks_pass(&ask(&signer, &SignerRequest::BeginCeremony { key: alone }));
+    send_request(&signer, &SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
+    assert_witness_checks_pass(&send_request(
+        &signer,
+        &SignerRequest::BeginCeremony { key: alone },
+    ));
     let request = SignerRequest::Step {
         work: SessionPurpose::Ceremony { key: shared },
         session: Bytes::default(),
@@ -73,15 +76,15 @@ fn a_higher_threshold_needs_more_witnesses() {
         broadcasts: Vec::new(),
         private_messages: Vec::new(),
     };
-    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
+    refused(&send_request(&signer, &request), ErrorCode::SignerNotWitnessed);
     // Cosignatures accumulate: the third, the signer's own, arrives with another checkpoint.
-    let own = match ask(&signer, &home.ledger.cosign(0)) {
+    let own = match send_request(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
     let checkpoint = format!("{}{own}", home.ledger.witnessed_by(1));
-    ask(&signer, &SignerRequest::Checkpoint { checkpoint });
-    let response = ask(&signer, &request);
+    send_request(&signer, &SignerRequest::Checkpoint { checkpoint });
+    let response = send_request(&signer, &request);
     assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
 }
 
@@ -96,7 +99,7 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let now = Timestamp::from(SystemTime::now()).micros() / 1_000_000;
     let cover = |times: [u64; 2]| {
         let checkpoint = home.ledger.witnessed_at(&times.map(seconds));
-        let response = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
+        let response = send_request(&signer, &SignerRequest::Checkpoint { checkpoint });
         assert!(matches!(response, SignerResponse::Witnessed { .. }), "{response:?}");
     };
     // The governance configuration accepts cosignatures for 600 seconds. One from a witness whose
@@ -106,10 +109,10 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let ahead = now + 3_600;
     for times in [[stale, stale], [stale, ahead], [recent, ahead]] {
         cover(times);
-        refused(&ask(&signer, &request), ErrorCode::SignerCheckpointStale);
+        refused(&send_request(&signer, &request), ErrorCode::SignerCheckpointStale);
     }
     cover([recent, recent]);
-    assert_witness_checks_pass(&ask(&signer, &request));
+    assert_witness_checks_pass(&send_request(&signer, &request));
 }
 
 #[test]
@@ -120,13 +123,13 @@ fn a_restarted_signer_needs_the_checkpoint_again() {
     let checkpoint = home.ledger.witnessed_by(2);
     let signer = home.reader();
     let cover = SignerRequest::Checkpoint { checkpoint };
-    ask(&signer, &cover);
-    assert_witness_checks_pass(&ask(&signer, &request));
+    send_request(&signer, &cover);
+    assert_witness_checks_pass(&send_request(&signer, &request));
     drop(signer);
     let signer = home.reader();
-    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
-    ask(&signer, &cover);
-    assert_witness_checks_pass(&ask(&signer, &request));
+    refused(&send_request(&signer, &request), ErrorCode::SignerNotWitnessed);
+    send_request(&signer, &cover);
+    assert_witness_checks_pass(&send_request(&signer, &request));
 }
 
 #[test]
@@ -137,26 +140,32 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     for witnesses in [0, 1] {
         let checkpoint = home.ledger.witnessed_by(witnesses);
         refused(
-            &ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
+            &send_request(&signer, &SignerRequest::Checkpoint { checkpoint }),
             ErrorCode::SignerCheckpoint,
         );
     }
     // The signer's own cosignature counts, but two from the same witness count only once.
-    let own = match ask(&signer, &home.ledger.cosign(0)) {
+    let own = match send_request(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
-    let again = match ask(&signer, &home.ledger.cosign(home.ledger.size())) {
+    let again = match send_request(&signer, &home.ledger.cosign(home.ledger.size())) {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
     let bare = home.ledger.checkpoint().to_string();
     let twice = SignerRequest::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
-    refused(&ask(&signer, &twice), ErrorCode::SignerCheckpoint);
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
+    refused(&send_request(&signer, &twice), ErrorCode::SignerCheckpoint);
+    refused(
+        &send_request(&signer, &SignerRequest::BeginCeremony { key }),
+        ErrorCode::SignerNotWitnessed,
+    );
     let enough =
         SignerRequest::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
-    assert_eq!(ask(&signer, &enough), SignerResponse::Witnessed { size: home.ledger.size() });
+    assert_eq!(
+        send_request(&signer, &enough),
+        SignerResponse::Witnessed { size: home.ledger.size() }
+    );
 }
 
 #[test]
@@ -166,8 +175,14 @@ fn a_checkpoint_ahead_of_the_log_copy_witnesses_nothing() {
     let signer = home.reader();
     home.ledger.grow(2);
     let checkpoint = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), ErrorCode::SignerLogBehind);
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
+    refused(
+        &send_request(&signer, &SignerRequest::Checkpoint { checkpoint }),
+        ErrorCode::SignerLogBehind,
+    );
+    refused(
+        &send_request(&signer, &SignerRequest::BeginCeremony { key }),
+        ErrorCode::SignerNotWitnessed,
+    );
 }
 
 /// A witnessed checkpoint of another history proves that the log has forked, so the signer fails
@@ -180,8 +195,8 @@ fn a_signer_stops_when_the_witnesses_saw_another_history() {
     other.grow(2);
     let signer = home.reader();
     let checkpoint = other.witnessed_by(2);
-    corrupt(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), "signer_log_forked");
-    corrupt(&ask(&signer, &home.ledger.cosign(0)), "signer_log_forked");
+    corrupt(&send_request(&signer, &SignerRequest::Checkpoint { checkpoint }), "signer_log_forked");
+    corrupt(&send_request(&signer, &home.ledger.cosign(0)), "signer_log_forked");
     home.ledger.grow(1);
     corrupt(&push(&signer, &home.ledger), "signer_log_forked");
 }

@@ -34,7 +34,7 @@ fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
     let old = home.ledger.clone();
     home.ledger.grow(3);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     signer.close().unwrap();
     let certificate = home.ledger.rollback(from, home.ledger.state.head);
     (home, old, certificate)
@@ -54,9 +54,9 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
         entries: ledger.wire_entries()[ledger.entries.len() - 2..].to_vec(),
         signed_head: None,
     };
-    refused(&ask(&signer, &fork), ErrorCode::SignerLogFork);
+    refused(&send_request(&signer, &fork), ErrorCode::SignerLogFork);
     assert_eq!(
-        ask(&signer, &ledger.cosign(0)),
+        send_request(&signer, &ledger.cosign(0)),
         SignerResponse::WitnessConflict { size: home.ledger.size() }
     );
     // The certificate can't be applied while the signer runs.
@@ -79,24 +79,28 @@ fn a_log_rolls_back_to_where_its_quorum_decided() {
     let mut other = ledger.clone();
     other.grow(1);
     refused(&push(&signer, &other), ErrorCode::LogRollback);
-    refused(&ask(&signer, &ledger.cosign(0)), ErrorCode::SignerLogBehind);
+    refused(&send_request(&signer, &ledger.cosign(0)), ErrorCode::SignerLogBehind);
     ledger.run(Command::RollBackLog(certificate));
     let key = ledger.request_key(home.me);
     follow(&signer, &ledger);
-    cosigned(ask(&signer, &ledger.cosign(0)));
+    cosigned(send_request(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history are invalid, because the log's origin has changed.
     let abandoned_log = home.ledger.witnessed_by(2);
     refused(
-        &ask(&signer, &SignerRequest::Checkpoint { checkpoint: abandoned_log }),
+        &send_request(&signer, &SignerRequest::Checkpoint { checkpoint: abandoned_log }),
         ErrorCode::SignerCheckpoint,
     );
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
-    let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) });
+    refused(
+        &send_request(&signer, &SignerRequest::BeginCeremony { key }),
+        ErrorCode::SignerNotWitnessed,
+    );
+    let covered =
+        send_request(&signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) });
     assert_eq!(covered, SignerResponse::Witnessed { size: ledger.size() });
     drop(signer);
     let signer = home.reader_of(&ledger);
     let size = ledger.size();
-    assert_eq!(ask(&signer, &ledger.cosign(0)), SignerResponse::WitnessConflict { size });
+    assert_eq!(send_request(&signer, &ledger.cosign(0)), SignerResponse::WitnessConflict { size });
 }
 
 #[test]
@@ -109,7 +113,7 @@ fn a_second_rollback_follows_the_first() {
     let mut abandoned_log = ledger.clone();
     abandoned_log.grow(2);
     let signer = home.reader_of(&abandoned_log);
-    cosigned(ask(&signer, &abandoned_log.cosign(0)));
+    cosigned(send_request(&signer, &abandoned_log.cosign(0)));
     signer.close().unwrap();
     drop(signer);
     assert!(
@@ -123,7 +127,7 @@ fn a_second_rollback_follows_the_first() {
     assert_eq!(head(&signer), ledger.state.head);
     ledger.run(Command::RollBackLog(second));
     follow(&signer, &ledger);
-    cosigned(ask(&signer, &ledger.cosign(0)));
+    cosigned(send_request(&signer, &ledger.cosign(0)));
     let origin = ledger.state.governance.in_force().unwrap().origin();
     assert!(origin.ends_with("/2"), "{origin}");
 }
@@ -149,7 +153,7 @@ fn the_number_of_an_abandoned_rollback_is_not_reused() {
     let mut ledger = ledger.rewound(from);
     ledger.run(Command::RollBackLog(next));
     let signer = home.reader_of(&ledger);
-    cosigned(ask(&signer, &ledger.cosign(0)));
+    cosigned(send_request(&signer, &ledger.cosign(0)));
 }
 
 #[test]
@@ -243,12 +247,12 @@ fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
     let certificate = home.ledger.rollback(home.ledger.size(), gone);
     home.ledger.run(Command::RollBackLog(certificate));
     follow(&signer, &home.ledger);
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
 }
 
 /// Here the signer learns of the first rollback only from the log, without applying a certificate.
@@ -263,7 +267,7 @@ fn the_number_of_a_rollback_from_the_log_is_not_reused() {
     home.ledger.run(Command::RollBackLog(home.ledger.rollback(end, gone)));
     home.ledger.grow(1);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     drop(signer);
     // The rolled-back log has no record of a rollback, so its next number would be 1. This signer
     // has already cosigned another history under that number.

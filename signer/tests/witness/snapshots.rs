@@ -36,7 +36,7 @@ fn a_signer_applies_only_the_entries_after_its_snapshot() {
     assert_eq!(home.follower().applied(), 0);
     home.ledger.grow(2);
     let signer = home.reader();
-    cosigned(ask(&signer, &home.ledger.cosign(0)));
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
     assert_eq!(home.follower().applied(), 2);
@@ -77,7 +77,7 @@ fn a_snapshot_of_rolled_back_entries_is_ignored() {
     ledger.run(Command::RollBackLog(certificate));
     ledger.grow(4);
     let signer = home.reader_of(&ledger);
-    cosigned(ask(&signer, &ledger.cosign(0)));
+    cosigned(send_request(&signer, &ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
     assert_eq!(home.follower().applied(), ledger.size(), "the copy has other entries there");

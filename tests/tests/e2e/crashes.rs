@@ -55,7 +55,7 @@ impl CrashWalk {
         }
         let payment = Payment { custody: self.custody.clone(), destination, amount, max_fee };
         self.paid.push((payment.destination.clone(), amount));
-        let (transfer, proposal) = self.strongroom.desk.ask(&payment);
+        let (transfer, proposal) = self.strongroom.desk.request_withdrawal(&payment);
         self.transfers.push(transfer.clone());
         (transfer, proposal)
     }

@@ -36,7 +36,7 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     assert_eq!(sent(&paid), custody.address.to_lowercase());
 
     // The first signer has an order but never responds, so the third replaces it.
-    let (transfer, proposal) = strongroom.desk.ask(&payment);
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(&payment);
     strongroom.signers[0].signal("STOP");
     strongroom.desk.approve(&proposal);
     strongroom.desk.wait_for(&transfer, &["signing"]);

@@ -83,7 +83,7 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "destination_rejects");
 
-    let (transfer, proposal) = strongroom.desk.ask(&pay(wallet));
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(&pay(wallet));
     let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}")).ok();
     let approval_message = text(&shown, "approval_message");

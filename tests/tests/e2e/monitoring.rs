@@ -20,7 +20,7 @@ const MONITORING: &str = concat!(
 fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
-    let (transfer, proposal) = strongroom.desk.ask(&payment);
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(&payment);
 
     // The server restarts after the request, which the trace must have all the same.
     let (sender, traces) = mpsc::channel();

@@ -274,7 +274,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     // paid after the backup, because their node hangs until then.
     strongroom.networks.utxo(NETWORK).signal("STOP");
     let approved = strongroom.desk.start_withdrawal(&payment);
-    let (maybe_signed, proposal) = strongroom.desk.ask(&second);
+    let (maybe_signed, proposal) = strongroom.desk.request_withdrawal(&second);
     let approvers = strongroom.desk.institution.approvers.clone();
     strongroom.desk.approve_as(&approvers[0], &proposal).unwrap();
     with_backup(&strongroom, "backup");

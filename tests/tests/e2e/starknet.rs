@@ -15,7 +15,7 @@ const PAID: u128 = 1_250_000;
 
 /// Asks for a payment, and stops the server when the attempt is authorized. Signers sign it after the next start.
 fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
-    let (transfer, proposal) = strongroom.desk.ask(payment);
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
     strongroom.desk.approve(&proposal);
     strongroom.desk.wait_for(&transfer, &["signing"]);

@@ -12,7 +12,7 @@ const PAID: u128 = 1_250_000;
 
 /// Makes a withdrawal, and kills the server before the signers sign and before the node has the transaction.
 fn withdraw(strongroom: &mut Deployment, payment: &Payment) {
-    let (transfer, proposal) = strongroom.desk.ask(payment);
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
     strongroom.desk.approve(&proposal);
     strongroom.desk.wait_for(&transfer, &["signing"]);

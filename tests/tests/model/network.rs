@@ -134,8 +134,8 @@ impl Model for Honest {
     }
 
     fn within_boundary(&self, moment: &Moment) -> bool {
-        let most = if self.freezes { 1 } else { ATTEMPTS };
-        self.logs.get(moment.log).reading.life(ONLY_TRANSFER).attempts <= most
+        let max = if self.freezes { 1 } else { ATTEMPTS };
+        self.logs.get(moment.log).reading.life(ONLY_TRANSFER).attempts <= max
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

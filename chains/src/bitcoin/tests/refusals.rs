@@ -186,8 +186,8 @@ fn outputs_worth_more_than_the_inputs_are_refused() {
     // The example's fee is 284, so this exceeds the inputs by one satoshi.
     assert_eq!(read(|p| p.unsigned_tx.output[1].value += Sats::from_sat(285)), Err(E::Money));
     assert_eq!(read(|p| p.unsigned_tx.output[1].value = Sats::MAX), Err(E::Money));
-    let most = Sats::from_sat(u64::MAX);
-    assert_eq!(read(|p| p.inputs[0].witness_utxo.as_mut().unwrap().value = most), Err(E::Money));
+    let max = Sats::from_sat(u64::MAX);
+    assert_eq!(read(|p| p.inputs[0].witness_utxo.as_mut().unwrap().value = max), Err(E::Money));
 }
 
 #[test]

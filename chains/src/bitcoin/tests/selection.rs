@@ -124,7 +124,7 @@ fn a_payment_of_dust_is_refused() {
     let utxos = [utxo(1, 500_000)];
     assert_eq!(
         select(&request(bitcoin(), TO, 293, &utxos)),
-        Err(SelectionError::Dust { amount: sats(293), least: sats(294) })
+        Err(SelectionError::Dust { amount: sats(293), min: sats(294) })
     );
     assert!(select(&request(bitcoin(), TO, 294, &utxos)).is_ok());
 }
@@ -155,7 +155,7 @@ fn a_payment_that_would_be_dust_after_the_fee_is_refused() {
     let utxos = [utxo(1, 500)];
     let mut wanted = request(bitcoin(), TO, 500, &utxos);
     wanted.subtract_fee = true;
-    let refused = SelectionError::Dust { amount: sats(293), least: sats(294) };
+    let refused = SelectionError::Dust { amount: sats(293), min: sats(294) };
     wanted.rate = SatPerKvb(2_090);
     assert_eq!(select(&wanted), Err(refused));
     wanted.rate = SatPerKvb(2_000);
@@ -167,7 +167,7 @@ fn a_rate_below_the_minimum_relay_fee_is_refused() {
     let utxos = [utxo(1, 500_000)];
     let mut wanted = request(bitcoin(), TO, 300_000, &utxos);
     wanted.rate = SatPerKvb(999);
-    assert_eq!(select(&wanted), Err(SelectionError::RateTooLow { rate: 999, least: 1_000 }));
+    assert_eq!(select(&wanted), Err(SelectionError::RateTooLow { rate: 999, min: 1_000 }));
 }
 
 #[test]

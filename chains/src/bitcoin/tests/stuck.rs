@@ -66,7 +66,7 @@ fn a_replacement_never_exceeds_the_max_fee() {
     assert!(replaced(&wallet, &earlier, bump(50_000, 426, EXAMPLE_FEE)).is_ok());
     assert_eq!(
         replaced(&wallet, &earlier, bump(50_000, 425, EXAMPLE_FEE)),
-        Err(FeeBumpError::AboveMaxFee { least: sats(426), max_fee: sats(425) })
+        Err(FeeBumpError::AboveMaxFee { min: sats(426), max_fee: sats(425) })
     );
 }
 
@@ -161,13 +161,11 @@ fn a_cpfp_child_raises_the_package_fee_rate_and_makes_no_payment() {
     let capped =
         cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..fee_bump }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
-    let least = EXAMPLE_FEE + 111;
-    assert!(
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..fee_bump }).is_ok()
-    );
+    let min = EXAMPLE_FEE + 111;
+    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(min), ..fee_bump }).is_ok());
     assert_eq!(
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..fee_bump }),
-        Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(min - 1), ..fee_bump }),
+        Err(FeeBumpError::AboveMaxFee { min: sats(min), max_fee: sats(min - 1) })
     );
     // A second child of the same parent conflicts with the first, so it must pay a higher fee.
     let replacement =

@@ -24,7 +24,7 @@ fn valid_policy() -> Policy {
 type Change = fn(&mut Policy);
 
 fn tier(up_to: u128) -> ApprovalTier {
-    ApprovalTier { up_to: Amount::new(up_to), require: vec![ask(2, "desk")], delay_s: 0 }
+    ApprovalTier { up_to: Amount::new(up_to), require: vec![approvals_from(2, "desk")], delay_s: 0 }
 }
 
 fn add(policy: &mut Policy, effect: impl Into<RuleEffect>) {
@@ -309,9 +309,14 @@ fn values_beyond_a_limit_are_refused() {
         |p| add_tiers(p, vec![tier(2), tier(1)]),
         |p| add_tiers(p, vec![tier(1), tier(1)]),
         |p| add(p, Approvals { require: Vec::new() }),
-        |p| add(p, Approvals { require: vec![ask(0, "desk")] }),
-        |p| add(p, Approvals { require: vec![ask(11, "desk")] }),
-        |p| add(p, Approvals { require: vec![ask(1, "desk"), ask(2, "desk")] }),
+        |p| add(p, Approvals { require: vec![approvals_from(0, "desk")] }),
+        |p| add(p, Approvals { require: vec![approvals_from(11, "desk")] }),
+        |p| {
+            add(
+                p,
+                Approvals { require: vec![approvals_from(1, "desk"), approvals_from(2, "desk")] },
+            )
+        },
     ];
     for (n, change) in changes.iter().enumerate() {
         let mut policy = valid_policy();

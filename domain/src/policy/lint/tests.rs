@@ -16,8 +16,11 @@ use std::collections::BTreeSet;
 /// `more`.
 fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
-    let tiers =
-        vec![ApprovalTier { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
+    let tiers = vec![ApprovalTier {
+        up_to: Amount::new(100),
+        require: vec![approvals_from(2, "desk")],
+        delay_s: 0,
+    }];
     let mut policy = policy([
         rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers }),
@@ -74,7 +77,11 @@ fn a_rule_that_can_never_fire_is_found() {
         let policy = clean([scoped("x-never", scope, effect)]);
         assert_finding(&policy, "x-never", FindingKind::CanNeverFire);
     }
-    let again = clean([scoped("x-again", only(LTC), Approvals { require: vec![ask(2, "desk")] })]);
+    let again = clean([scoped(
+        "x-again",
+        only(LTC),
+        Approvals { require: vec![approvals_from(2, "desk")] },
+    )]);
     assert_finding(&again, "x-again", FindingKind::CanNeverFire);
 }
 
@@ -94,10 +101,10 @@ fn rules_that_contradict_each_other_are_found() {
 #[test]
 fn an_unreachable_quorum_is_found() {
     for require in [
-        vec![ask(2, "ghosts")],
-        vec![ask(5, "desk")],
+        vec![approvals_from(2, "ghosts")],
+        vec![approvals_from(5, "desk")],
         // If the initiator is one of the desk's four users, only three can approve.
-        vec![ask(4, "desk")],
+        vec![approvals_from(4, "desk")],
     ] {
         let policy = clean([rule("x-all", Approvals { require })]);
         assert!(found(&policy).contains(&("x-all".to_owned(), FindingKind::Contradicts)));
@@ -107,8 +114,11 @@ fn an_unreachable_quorum_is_found() {
     let mut groups = TestTransfer::new().groups;
     groups.insert(label("seniors"), groups[&label("desk")].iter().take(2).copied().collect());
     let policy = clean([
-        rule("x-two", Approvals { require: vec![ask(1, "seniors"), ask(1, "desk")] }),
-        rule("y-more", Approvals { require: vec![ask(3, "desk")] }),
+        rule(
+            "x-two",
+            Approvals { require: vec![approvals_from(1, "seniors"), approvals_from(1, "desk")] },
+        ),
+        rule("y-more", Approvals { require: vec![approvals_from(3, "desk")] }),
     ]);
     let findings = lint(&policy, &groups);
     assert!(findings.iter().any(|finding| finding.kind == FindingKind::Contradicts));

@@ -61,8 +61,9 @@ fn a_quorum_needs_two_approvers_and_groups_of_two_to_ten() {
 fn requirements_for_one_group_merge_into_the_highest() {
     let label = |text: &str| Label::try_from(text.to_owned()).expect("a label");
     let groups = Groups::from([(label("desk"), users([1, 2, 3]))]);
-    let ask = |approvals, group| Requirement { approvals, group: label(group) };
-    let requirements = [ask(1, "desk"), ask(2, "desk"), ask(1, "board")];
+    let approvals_from = |approvals, group| Requirement { approvals, group: label(group) };
+    let requirements =
+        [approvals_from(1, "desk"), approvals_from(2, "desk"), approvals_from(1, "board")];
     let resolved = Quorums::resolve(&requirements, &groups);
     assert_eq!(resolved, Quorums(vec![part(1, []), part(2, [1, 2, 3])]));
     assert!(resolved.check().is_err(), "the group `board` has no members");

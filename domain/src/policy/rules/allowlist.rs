@@ -108,7 +108,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.intent.destination = address("rltc1qthief");
         input.is_refused(&policy([]), "allowlist");
-        let refusal = input.ask(&policy([])).allowed().unwrap_err();
+        let refusal = input.evaluate(&policy([])).allowed().unwrap_err();
         assert_eq!(refusal.code, ErrorCode::DestinationAllowlist);
         // The same address on another network is a different destination.
         let mut elsewhere = TestTransfer::new();

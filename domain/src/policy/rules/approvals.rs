@@ -104,7 +104,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.class = Some(label("retail"));
         let scope = Scope { classes: [label("retail")].into(), ..Scope::default() };
-        let require = vec![ask(1, "board")];
+        let require = vec![approvals_from(1, "board")];
         let more = scoped("x-retail", scope.clone(), Approvals { require });
         input.passes(&policy([more]));
         // These are the fixture's only rules that require approvals and limit this transfer's fee.
@@ -118,10 +118,13 @@ mod tests {
     #[test]
     fn approvals_are_united_and_a_group_is_asked_for_the_most() {
         let both = policy([
-            rule("x-more", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
-            rule("y-less", Approvals { require: vec![ask(1, "desk")] }),
+            rule(
+                "x-more",
+                Approvals { require: vec![approvals_from(3, "desk"), approvals_from(1, "board")] },
+            ),
+            rule("y-less", Approvals { require: vec![approvals_from(1, "desk")] }),
         ]);
-        let quorums = TestTransfer::new().ask(&both).quorums;
+        let quorums = TestTransfer::new().evaluate(&both).quorums;
         let parts: Vec<_> =
             quorums.0.iter().map(|part| (part.approvals, part.group.len())).collect();
         assert_eq!(parts, [(1, 5), (3, 4)], "the board, then the desk");
@@ -133,11 +136,11 @@ mod tests {
         let mut lax = policy([]);
         lax.rules.remove(1);
         assert_eq!(input.refused(&lax), ["approvals", "maker_not_checker"]);
-        let denial = input.ask(&lax).allowed().unwrap_err().reason;
+        let denial = input.evaluate(&lax).allowed().unwrap_err().reason;
         assert_eq!(denial.cause(), Some(&crate::reasons::no_approval_rule()));
-        lax.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
+        lax.rules.push(rule("x-one", Approvals { require: vec![approvals_from(1, "desk")] }));
         input.is_refused(&lax, "approvals");
-        let unknown = rule("x-ghosts", Approvals { require: vec![ask(2, "ghosts")] });
+        let unknown = rule("x-ghosts", Approvals { require: vec![approvals_from(2, "ghosts")] });
         assert_eq!(input.refused(&policy([unknown])), ["approvals", "maker_not_checker"]);
     }
 }

@@ -231,7 +231,8 @@ mod tests {
     #[test]
     fn the_linter_reports_book_transfers_without_a_limit() {
         let is_reported = |rules: Vec<PolicyRule>| {
-            let policy = Policy { book_transfers: vec![ask(2, "desk")], ..policy(rules) };
+            let policy =
+                Policy { book_transfers: vec![approvals_from(2, "desk")], ..policy(rules) };
             lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("book_transfers"))
         };
         assert!(is_reported(Vec::new()));

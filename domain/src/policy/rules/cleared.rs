@@ -226,13 +226,13 @@ mod tests {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
         let mut input = TestTransfer::new();
         input.passes(&policy);
-        assert_eq!(input.ask(&policy).checks, [(ScreeningCheck::TravelRule, 3_600)].into());
+        assert_eq!(input.evaluate(&policy).checks, [(ScreeningCheck::TravelRule, 3_600)].into());
         // A transfer that another rule refuses isn't screened.
         policy.rules.push(rule("z-never", RuleEffect::Forbid));
-        assert_eq!(input.ask(&policy).checks, [].into());
+        assert_eq!(input.evaluate(&policy).checks, [].into());
         input.intent.amount = Amount::new(1);
         policy.rules.clear();
-        assert_eq!(input.ask(&policy).checks, [].into());
+        assert_eq!(input.evaluate(&policy).checks, [].into());
     }
 
     #[test]
@@ -241,7 +241,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.refills = Some(WalletId(id(40)));
         input.passes(&policy);
-        assert_eq!(input.ask(&policy).checks, [].into());
+        assert_eq!(input.evaluate(&policy).checks, [].into());
     }
 
     /// Rules scoped to destinations or initiators never apply to deposits.

@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn the_longest_delay_counts() {
         let rules = [5, 3_600, 60].map(|seconds| rule(&format!("x-{seconds}"), Delay { seconds }));
-        assert_eq!(TestTransfer::new().ask(&policy(rules)).delay_s, 3_600);
+        assert_eq!(TestTransfer::new().evaluate(&policy(rules)).delay_s, 3_600);
     }
 
     #[test]

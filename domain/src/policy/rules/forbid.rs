@@ -28,6 +28,6 @@ mod tests {
         input.is_refused(&forbidden, "x-forbid");
         forbidden.rules.rotate_right(1);
         input.is_refused(&forbidden, "x-forbid");
-        assert_eq!(input.ask(&forbidden).allowed().unwrap_err().code, ErrorCode::Policy);
+        assert_eq!(input.evaluate(&forbidden).allowed().unwrap_err().code, ErrorCode::Policy);
     }
 }

@@ -27,11 +27,15 @@ mod tests {
     #[test]
     fn maker_not_checker_holds_always() {
         let mut input = TestTransfer::new();
-        let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
+        let asks_everybody =
+            policy([rule("x-all", Approvals { require: vec![approvals_from(4, "desk")] })]);
         input.passes(&asks_everybody);
         input.initiator = UserId(id(1));
         input.is_refused(&asks_everybody, "maker_not_checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
-        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().code, ErrorCode::MakerChecker);
+        assert_eq!(
+            input.evaluate(&asks_everybody).allowed().unwrap_err().code,
+            ErrorCode::MakerChecker
+        );
     }
 }

@@ -108,7 +108,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.intent.max_fee = Amount::new(11);
         input.is_refused(&policy([]), "c-fee");
-        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().code, ErrorCode::MaxFee);
+        assert_eq!(input.evaluate(&policy([])).allowed().unwrap_err().code, ErrorCode::MaxFee);
         input.intent.max_fee = Amount::ZERO;
         let mut uncapped = policy([]);
         uncapped.rules.remove(2);

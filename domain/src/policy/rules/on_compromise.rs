@@ -107,7 +107,7 @@ mod tests {
             ),
         ]);
         input.passes(&both);
-        let verdicts = input.ask(&both).verdicts;
+        let verdicts = input.evaluate(&both).verdicts;
         assert!(verdicts.iter().all(|verdict| verdict.kind != EffectKind::Compromise));
         let network = input.intent.network();
         let response = |wallet| both.on_compromise(WalletId(id(wallet)), Tier::Hot, network);

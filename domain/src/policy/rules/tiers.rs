@@ -191,7 +191,11 @@ mod tests {
     };
 
     fn tier(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> ApprovalTier {
-        ApprovalTier { up_to: Amount::new(up_to), require: vec![ask(approvals, group)], delay_s }
+        ApprovalTier {
+            up_to: Amount::new(up_to),
+            require: vec![approvals_from(approvals, group)],
+            delay_s,
+        }
     }
 
     #[test]
@@ -202,13 +206,13 @@ mod tests {
         let mut input = TestTransfer::new();
         for (amount, approvals, delay_s) in [(1, 1, 0), (100, 1, 0), (101, 3, 60), (200, 3, 60)] {
             input.intent.amount = Amount::new(amount);
-            let decision = input.ask(&tiered);
+            let decision = input.evaluate(&tiered);
             let asked_for: Vec<_> = decision.quorums.0.iter().map(|part| part.approvals).collect();
             assert_eq!((asked_for, decision.delay_s), (vec![approvals, 2], delay_s), "{amount}");
         }
         input.intent.amount = Amount::new(201);
         input.is_refused(&tiered, "x-tiers");
-        assert_eq!(input.ask(&tiered).allowed().unwrap_err().code, ErrorCode::AmountTier);
+        assert_eq!(input.evaluate(&tiered).allowed().unwrap_err().code, ErrorCode::AmountTier);
         input.intent.asset = ETH;
         input.intent.network = input.intent.asset.network();
         input.intent.destination = address("0xexchange");
@@ -220,7 +224,7 @@ mod tests {
         let tiers = vec![tier(99, 2, "board", 0)];
         let mut tiered = policy([]);
         tiered.rules[1] = rule("x-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers });
-        let denial = TestTransfer::new().ask(&tiered).allowed().unwrap_err().reason;
+        let denial = TestTransfer::new().evaluate(&tiered).allowed().unwrap_err().reason;
         assert_eq!(denial.cause().unwrap().code(), "approval_rule_inapplicable");
         assert_eq!(denial.root_cause().code(), "above_highest_tier");
     }
@@ -234,9 +238,9 @@ mod tests {
         // 1.5 LTC at 100 minor units is exactly 150. One more base unit rounds up to 151.
         input.quote(LTC, 100, input.at);
         input.intent.amount = Amount::new(150_000_000);
-        assert_eq!(input.ask(&tiered).quorums.0[0].approvals, 1);
+        assert_eq!(input.evaluate(&tiered).quorums.0[0].approvals, 1);
         input.intent.amount = Amount::new(150_000_001);
-        let decision = input.ask(&tiered);
+        let decision = input.evaluate(&tiered);
         assert_eq!(decision.quorums.0[0].approvals, 2);
         assert_eq!(decision.priced.unwrap().value, Amount::new(151));
         input.at = input.at.plus_seconds(600);
@@ -252,7 +256,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);
-        input.priced = input.ask(&tiered).priced;
+        input.priced = input.evaluate(&tiered).priced;
         // The price has changed, but the valuation that users voted on still applies.
         input.quote(LTC, 1_000, input.at.plus_seconds(1));
         input.passes(&tiered);

@@ -411,7 +411,7 @@ mod tests {
     fn a_denial_has_the_total_the_window_and_the_limit() {
         let mut input = TestTransfer::new();
         input.before(20, at(0), 50, None);
-        let decision = input.ask(&velocity(DAY, LimitPer::Client, units(149)));
+        let decision = input.evaluate(&velocity(DAY, LimitPer::Client, units(149)));
         let ltc = |units| ReasonParam::Amount(LTC.amount(Amount::new(units)));
         let cause =
             reasons::velocity_limit_exceeded(LimitPer::Client, ltc(150), TimeSpan(DAY), ltc(149));

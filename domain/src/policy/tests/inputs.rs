@@ -40,7 +40,7 @@ pub(in crate::policy) fn address(text: &str) -> Address {
 }
 
 /// A requirement of `approvals` approvals from `group`.
-pub(in crate::policy) fn ask(approvals: u8, group: &str) -> Requirement {
+pub(in crate::policy) fn approvals_from(approvals: u8, group: &str) -> Requirement {
     Requirement { approvals, group: label(group) }
 }
 
@@ -83,7 +83,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
     };
     let rules = [
         rule("a-permit", RuleEffect::Permit),
-        rule("b-desk", Approvals { require: vec![ask(2, "desk")] }),
+        rule("b-desk", Approvals { require: vec![approvals_from(2, "desk")] }),
         max_fee("c-fee", LTC, 10),
         max_fee("d-gas", ETH, 10),
     ];
@@ -266,7 +266,7 @@ impl TestTransfer {
     }
 
     /// Evaluates `policy` for this transfer.
-    pub(in crate::policy) fn ask(&self, policy: &Policy) -> PolicyDecision {
+    pub(in crate::policy) fn evaluate(&self, policy: &Policy) -> PolicyDecision {
         policy.evaluate(&PolicyInput {
             intent: &self.intent,
             initiator: self.initiator,
@@ -289,14 +289,14 @@ impl TestTransfer {
 
     /// Returns a rule's verdict as JSON, exactly as the log stores it.
     pub(in crate::policy) fn verdict(&self, policy: &Policy, rule: &str) -> String {
-        let verdicts = self.ask(policy).verdicts;
+        let verdicts = self.evaluate(policy).verdicts;
         let verdict = verdicts.iter().find(|verdict| verdict.rule == label(rule));
         serde_json::to_string(verdict.expect("a rule that applies")).expect("JSON")
     }
 
     /// Returns the names of the rules that refuse the transfer.
     pub(in crate::policy) fn refused(&self, policy: &Policy) -> Vec<String> {
-        let decision = self.ask(policy);
+        let decision = self.evaluate(policy);
         let denied = decision.verdicts.iter().filter(|verdict| !verdict.passed);
         let names: Vec<_> = denied.map(|verdict| verdict.rule.to_string()).collect();
         assert_eq!(decision.allowed().is_ok(), names.is_empty());

@@ -12,7 +12,9 @@ use proptest::{
 use std::collections::BTreeSet;
 
 fn requirement() -> impl Strategy<Value = Vec<Requirement>> {
-    let maybe = |group: &'static str| prop::option::of((1..4_u8).prop_map(move |m| ask(m, group)));
+    let maybe = |group: &'static str| {
+        prop::option::of((1..4_u8).prop_map(move |m| approvals_from(m, group)))
+    };
     (maybe("board"), maybe("desk")).prop_map(|(a, b)| a.into_iter().chain(b).collect())
 }
 

@@ -16,7 +16,7 @@ fn old() -> Policy {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
     let tiers = [(100, 2, 0), (200, 3, 60)].map(|(up_to, m, delay_s)| ApprovalTier {
         up_to: Amount::new(up_to),
-        require: vec![ask(m, "board")],
+        require: vec![approvals_from(m, "board")],
         delay_s,
     });
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
@@ -29,7 +29,7 @@ fn old() -> Policy {
     ]);
     policy.cancellation_fees.extend([(ETH.network(), Amount::new(5))]);
     policy.reserves_every_s = Some(DAY);
-    policy.book_transfers = vec![ask(3, "desk")];
+    policy.book_transfers = vec![approvals_from(3, "desk")];
     policy
 }
 
@@ -67,8 +67,8 @@ fn a_policy_with_any_stricter_part_is_tighter() {
     let changes: [Change; 27] = [
         |_| (),
         |p| p.book_transfers.clear(),
-        |p| p.book_transfers = vec![ask(4, "desk")],
-        |p| p.book_transfers.push(ask(1, "board")),
+        |p| p.book_transfers = vec![approvals_from(4, "desk")],
+        |p| p.book_transfers.push(approvals_from(1, "board")),
         |p| p.offline_sessions = Some(OfflineSessionLimits::DEFAULT),
         |p| {
             p.offline_sessions =
@@ -82,10 +82,16 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.finalized_after.extend([(LTC.network(), 101)]),
         |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(4))]),
         |p| p.rules.push(rule("z-no", RuleEffect::Forbid)),
-        |p| p.rules.push(rule("z-more", Approvals { require: vec![ask(1, "board")] })),
+        |p| p.rules.push(rule("z-more", Approvals { require: vec![approvals_from(1, "board")] })),
         |p| p.rules.push(max_fee("z-fee", LTC, 5)),
         |p| p.rules.retain(|rule| rule.id != label("a-permit")),
-        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
+        |p| {
+            set_effect(
+                p,
+                "b-desk",
+                Approvals { require: vec![approvals_from(3, "desk"), approvals_from(1, "board")] },
+            )
+        },
         |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(9) }),
         |p| max(p, 499, DAY),
         |p| max(p, 500, 2 * DAY),
@@ -106,8 +112,8 @@ fn a_policy_with_any_stricter_part_is_tighter() {
 #[test]
 fn a_policy_with_any_looser_part_is_not_tighter() {
     let changes: [Change; 31] = [
-        |p| p.book_transfers = vec![ask(2, "desk")],
-        |p| p.book_transfers = vec![ask(4, "board")],
+        |p| p.book_transfers = vec![approvals_from(2, "desk")],
+        |p| p.book_transfers = vec![approvals_from(4, "board")],
         |p| {
             p.offline_sessions =
                 Some(OfflineSessionLimits { max_age_s: 86_401, ..OfflineSessionLimits::DEFAULT });
@@ -135,8 +141,14 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.rules.push(max_fee("z-fee", Network::BITCOIN.native_asset(), 5)),
         |p| p.rules.retain(|rule| rule.id != label("i-day")),
         |p| p.rules[0].scope.assets = BTreeSet::from([LTC]),
-        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(1, "desk"), ask(3, "board")] }),
-        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(4, "board")] }),
+        |p| {
+            set_effect(
+                p,
+                "b-desk",
+                Approvals { require: vec![approvals_from(1, "desk"), approvals_from(3, "board")] },
+            )
+        },
+        |p| set_effect(p, "b-desk", Approvals { require: vec![approvals_from(4, "board")] }),
         |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(11) }),
         |p| set_effect(p, "c-fee", MaxFee { asset: ETH, max: Amount::new(1) }),
         |p| max(p, 501, DAY),
@@ -159,10 +171,10 @@ fn supplying_a_missing_quorum_is_not_tighter() {
     let mut no_quorum = old();
     no_quorum.rules.retain(|rule| rule.id != label("b-desk") && rule.id != label("j-tiers"));
     let mut requires_two = no_quorum.clone();
-    requires_two.rules.push(rule("z-asks", Approvals { require: vec![ask(2, "desk")] }));
+    requires_two.rules.push(rule("z-asks", Approvals { require: vec![approvals_from(2, "desk")] }));
     assert!(requires_two.tightens(&no_quorum).is_err());
     let mut requires_one = no_quorum;
-    requires_one.rules.push(rule("z-asks", Approvals { require: vec![ask(1, "desk")] }));
+    requires_one.rules.push(rule("z-asks", Approvals { require: vec![approvals_from(1, "desk")] }));
     assert!(requires_two.tightens(&requires_one).is_err());
 }
 
@@ -337,7 +349,7 @@ proptest! {
     ) {
         if new.tightens(&old).is_ok() {
             for input in inputs {
-                let (was, now) = (input.ask(&old), input.ask(&new));
+                let (was, now) = (input.evaluate(&old), input.evaluate(&new));
                 prop_assert!(
                     was.allowed().is_ok() || now.allowed().is_err(),
                     "{old:#?}\n{new:#?}\n{was:#?}\n{now:#?}"

@@ -145,12 +145,12 @@ fn cancellation_message(state: &State, id: TransferId) -> Message {
     };
     let approved = request.intent.max_fee;
     let native = request.intent.network().native_asset();
-    let most = policy.max_cancellation_fee(&request.intent);
+    let max = policy.max_cancellation_fee(&request.intent);
     let excess =
         phrase!("the institution pays what is above {}", quantity(state, approved, native));
     message
-        .field("Fee at most:", quantity(state, most, native))
-        .fields("", (most > approved).then_some(excess))
+        .field("Fee at most:", quantity(state, max, native))
+        .fields("", (max > approved).then_some(excess))
 }
 
 /// Builds the approval message for closing a transfer because of a foreign transaction.

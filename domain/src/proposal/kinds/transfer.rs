@@ -164,9 +164,9 @@ fn labeled_client(state: &State, names: LabelResolver<'_>, intent: &Intent) -> O
 /// Describes the minimum amount that arrives, if the fee is subtracted from the amount.
 pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
     intent.subtract_fee.then(|| {
-        let least = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
-        let least = quantity(state, least, intent.asset);
-        phrase!("{} or more, because the fee comes out of the amount", least)
+        let min = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
+        let min = quantity(state, min, intent.asset);
+        phrase!("{} or more, because the fee comes out of the amount", min)
     })
 }
 

@@ -416,12 +416,12 @@ impl State {
         let last = visible.last().map_or(0, |event| event.revision);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let picked: Vec<_> = if backwards {
-            let most = match from {
+            let max = match from {
                 Some(From::Revision(revision)) => revision,
                 Some(From::Start(_)) => 0,
                 Some(From::End(_)) | None => u64::MAX,
             };
-            let from_end = visible.into_iter().rev().filter(|event| event.revision <= most);
+            let from_end = visible.into_iter().rev().filter(|event| event.revision <= max);
             from_end.take(count).collect()
         } else {
             let lowest = match from {
@@ -448,8 +448,8 @@ impl State {
         let metadata: serde_json::Value =
             metadata.and_then(|event| serde_json::from_slice(&event.data).ok()).unwrap_or_default();
         let before = metadata.get("$tb").and_then(serde_json::Value::as_u64).unwrap_or(0);
-        let most = metadata.get("$maxCount").and_then(serde_json::Value::as_u64);
-        let first = most.map_or(0, |most| stored.next.saturating_sub(most)).max(before);
+        let max = metadata.get("$maxCount").and_then(serde_json::Value::as_u64);
+        let first = max.map_or(0, |max| stored.next.saturating_sub(max)).max(before);
         stored.events.iter().filter(|event| event.revision >= first).collect()
     }
 }

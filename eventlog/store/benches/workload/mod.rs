@@ -44,12 +44,12 @@ pub(crate) async fn write(
     Timings { spent: start.elapsed(), taken }
 }
 
-/// Makes up to `most` sequential appends before the deadline, and returns their latencies.
-async fn writer(log: Arc<Shared>, most: usize, until: Instant) -> Vec<Duration> {
+/// Makes up to `max` sequential appends before the deadline, and returns their latencies.
+async fn writer(log: Arc<Shared>, max: usize, until: Instant) -> Vec<Duration> {
     let mut taken = Vec::new();
     loop {
         let start = Instant::now();
-        if start >= until || taken.len() == most {
+        if start >= until || taken.len() == max {
             return taken;
         }
         log.append(|head| append_payloads(head, [long_payload(300)])).await.unwrap();
@@ -65,8 +65,8 @@ pub(crate) async fn fill(log: &Arc<dyn AppendLog>, size: u64, bytes: usize) {
         if missing == 0 {
             return;
         }
-        let most = usize::try_from(missing).unwrap().min(ENTRIES_LIMIT);
-        let append = append_payloads(log.head(), vec![long_payload(bytes); most]);
+        let max = usize::try_from(missing).unwrap().min(ENTRIES_LIMIT);
+        let append = append_payloads(log.head(), vec![long_payload(bytes); max]);
         log.append(append).await.unwrap();
     }
 }

@@ -73,7 +73,7 @@ CREATE TRIGGER subtrees_remain BEFORE DELETE ON subtrees
 pub(crate) fn check_sqlite() -> Result<(), OpenError> {
     let version = rusqlite::version_number();
     if version < MIN_SQLITE_VERSION {
-        return Err(OpenError::SqliteTooOld { actual: version, least: MIN_SQLITE_VERSION });
+        return Err(OpenError::SqliteTooOld { actual: version, min: MIN_SQLITE_VERSION });
     }
     Ok(())
 }

@@ -270,7 +270,7 @@ impl Disk {
                     self.fired.insert("failing write");
                     return Err(failed("a write failed"));
                 }
-                Fault::Full { bytes: most } if self.grown(name, offset + bytes.len()) > most => {
+                Fault::Full { bytes: max } if self.grown(name, offset + bytes.len()) > max => {
                     self.fired.insert("full disk");
                     // `sqlite-vfs` reports this error kind to SQLite as a full disk.
                     return Err(ErrorKind::WriteZero.into());

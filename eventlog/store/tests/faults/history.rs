@@ -217,8 +217,8 @@ impl History {
         let random = self.random.below(4);
         let count = if keyed { random.min(1) } else { random.max(1) };
         for number in 0..count {
-            let most = if self.large { 700_000 } else { 6000 };
-            let fill = "x".repeat(usize::try_from(self.random.scaled(most)).unwrap());
+            let max = if self.large { 700_000 } else { 6000 };
+            let fill = "x".repeat(usize::try_from(self.random.scaled(max)).unwrap());
             let payload = format!(r#"[{{"append":{id},"entry":{number},"fill":"{fill}"}}]"#);
             payloads.push(payload.into_bytes());
         }

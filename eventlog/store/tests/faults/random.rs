@@ -32,11 +32,11 @@ impl Random {
         self.below(times) == 0
     }
 
-    /// Returns a number in `1..=most`, roughly log-uniformly, so that faults hit both early and
+    /// Returns a number in `1..=max`, roughly log-uniformly, so that faults hit both early and
     /// late calls.
-    pub(crate) fn scaled(&mut self, most: u64) -> u64 {
-        let bits = u64::from(64 - most.leading_zeros());
+    pub(crate) fn scaled(&mut self, max: u64) -> u64 {
+        let bits = u64::from(64 - max.leading_zeros());
         let bits = 1 + self.below(bits);
-        1 + self.below((1 << bits).min(most))
+        1 + self.below((1 << bits).min(max))
     }
 }

@@ -180,11 +180,11 @@ impl ComplianceStore {
             return refuse(format!("{asset} isn't on {network}"));
         }
         let ten_to = |places: u8| 10_u128.saturating_pow(places.into());
-        let least = min_payment(network, asset, address);
-        let least = least.map_err(|error| StoreError::Refused(error.to_string()))?;
+        let min = min_payment(network, asset, address);
+        let min = min.map_err(|error| StoreError::Refused(error.to_string()))?;
         // A ten-thousandth of a coin, or more if the network requires it, and so many random digits that hardly any
         // other payment has them by chance.
-        let base = ten_to(decimals.saturating_sub(4)).max(least.units().saturating_mul(2));
+        let base = ten_to(decimals.saturating_sub(4)).max(min.units().saturating_mul(2));
         let random_digits = u128::from(OsRng.gen_range(1_u16..10_000));
         let random_units = random_digits.saturating_mul(ten_to(decimals.saturating_sub(8)));
         let amount = Amount::new(base.saturating_add(random_units));

@@ -26,7 +26,7 @@ const LOST: [Lost; 7] = {
     [Request, Response, Nothing, Response, Nothing, Request, Nothing]
 };
 /// After so many calls nothing gets lost any more.
-const MOST: usize = 60;
+const MAX: usize = 60;
 
 /// The calls of one compliance server.
 #[derive(Clone, Default)]
@@ -46,7 +46,7 @@ impl Losses {
             return Lost::Nothing;
         }
         let call = self.0.1.fetch_add(1, Ordering::SeqCst);
-        if call < MOST { LOST[call % LOST.len()] } else { Lost::Nothing }
+        if call < MAX { LOST[call % LOST.len()] } else { Lost::Nothing }
     }
 }
 

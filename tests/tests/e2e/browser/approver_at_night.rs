@@ -22,8 +22,8 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     desk.label_client(&payment.custody, CLIENT);
-    let (_, first) = desk.ask(&Payment { amount: ODD_AMOUNT, ..payment.clone() });
-    let (_, second) = desk.ask(&payment);
+    let (_, first) = desk.request_withdrawal(&Payment { amount: ODD_AMOUNT, ..payment.clone() });
+    let (_, second) = desk.request_withdrawal(&payment);
     browser.forget_cookies();
     browser.take_clicks();
 

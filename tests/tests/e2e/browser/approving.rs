@@ -27,7 +27,7 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     assert_eq!(authenticator.passkeys().len(), 2, "one to sign in, one to approve");
 
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, proposal) = desk.ask(&payment);
+    let (transfer, proposal) = desk.request_withdrawal(&payment);
     desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
 
     // Signs in again with another session.
@@ -107,7 +107,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, proposal) = desk.ask(&payment);
+    let (transfer, proposal) = desk.request_withdrawal(&payment);
     desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
     let page = strongroom.server.page(&format!("/approvals/{proposal}"));
     // How often the passkeys have signed.

@@ -16,8 +16,8 @@ fn one_passkey_signature_approves_several_withdrawals() {
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, first) = desk.ask(&payment);
-    let (_, second) = desk.ask(&payment);
+    let (transfer, first) = desk.request_withdrawal(&payment);
+    let (_, second) = desk.request_withdrawal(&payment);
     desk.approve_as(&desk.institution.approvers[1], &first).unwrap();
 
     browser.goto(&strongroom.server.page("/approvals"));

@@ -31,7 +31,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     let stranger = Payment { destination: stranger, ..payment.clone() };
     let refused = desk.initiator().post("/transactions", &desk.request(&stranger));
     assert_eq!(refused.refused(), "destination_allowlist");
-    let (transfer, proposal) = desk.ask(&payment);
+    let (transfer, proposal) = desk.request_withdrawal(&payment);
 
     let user = &desk.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];

@@ -133,7 +133,7 @@ impl<'a> Vasp<'a> {
         let desk = &self.strongroom.desk;
         let began = Instant::now();
         let (transfer, proposal) =
-            desk.ask(&self.custody.withdrawal(&other.custody.address, amount));
+            desk.request_withdrawal(&self.custody.withdrawal(&other.custody.address, amount));
         desk.wait_for(&transfer, &["awaiting_approval"]);
         println!("`pending_screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
@@ -233,7 +233,8 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
         .initiator()
         .post("/transactions", &desk.request(&alices_bank.custody.withdrawal(&listed, amount)));
     assert_eq!(refused.refused(), "destination_listed");
-    let (refused, _) = desk.ask(&alices_bank.custody.withdrawal(&sanctioned, amount));
+    let (refused, _) =
+        desk.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
     desk.wait_for(&refused, &["refused"]);
 
     alices_bank.name_payee(&bobs_bank);

@@ -81,7 +81,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     println!("clicks: decide-about-a-deposit {}", first.take_clicks());
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
-    let (transfer, withdrawal) = desk.ask(&payment);
+    let (transfer, withdrawal) = desk.request_withdrawal(&payment);
     desk.wait_for(&transfer, &["awaiting_approval"]);
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("only about clearing or holding"), "{refused}");

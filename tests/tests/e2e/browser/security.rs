@@ -131,7 +131,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
-    let (transfer, proposal) = desk.ask(&payment);
+    let (transfer, proposal) = desk.request_withdrawal(&payment);
     let waits_for = |what: &str| {
         read(&strongroom, &browser, "/withdrawals", "1 withdrawal is in progress.");
         browser.await_text("main table", what);

@@ -140,7 +140,7 @@ fn signers_refuse_altered_utxo_payments() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (name, bytes) in on_utxos() {
         let utxo = wallet.fund(&mut cluster.ledger);
-        let request = wallet.ask_and_approve(&mut cluster.ledger);
+        let request = wallet.request_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = bytes(&wallet, &request.intent, &utxo);
         let attempt = wallet.attempt(unsigned, fee);
         let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
@@ -210,7 +210,7 @@ fn account_payments_are_read_by(signer: usize) {
     let protocol = Protocol::Pkcs11Secp256k1;
     let wallet = cluster.create_wallet_with(network, protocol, &[signer], &[signer]);
     for (name, twist) in on_accounts() {
-        let request = wallet.ask_and_approve(&mut cluster.ledger);
+        let request = wallet.request_and_approve(&mut cluster.ledger);
         let nonce = wallet.next_nonce(&cluster.ledger);
         let mut raw = RawTransaction::from_intent(&wallet, &request.intent, nonce);
         assert_eq!(raw.bytes(), wallet.payment(&request.intent, nonce), "the encoder by hand");

@@ -32,7 +32,7 @@ struct TwoPayees {
 impl TwoPayees {
     fn approved(cluster: &mut Cluster, wallet: &TestWallet) -> Self {
         let utxo = wallet.fund(&mut cluster.ledger);
-        Self { members: [(); 2].map(|()| wallet.ask_and_approve(&mut cluster.ledger)), utxo }
+        Self { members: [(); 2].map(|()| wallet.request_and_approve(&mut cluster.ledger)), utxo }
     }
 
     /// Writes a batch of both, whose transaction really costs `fee`.

@@ -309,7 +309,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             written(f, before)
         }),
         ("compliance-approves-payment", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let text = f.approval_message(request.proposal, SERVER, Vote::Approve);
             f.forge_approval(request.proposal, SERVER, &key(), &key(), &text);
             written(f, before)

@@ -125,7 +125,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     // The signer records an attempt after the image was taken, and then loses its disk.
     let common = cluster.ledger.clone();
     let utxo = wallet.fund(&mut cluster.ledger);
-    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));

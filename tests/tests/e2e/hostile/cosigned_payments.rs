@@ -198,7 +198,7 @@ fn attempts_are_read_by(
     let mut shared = cluster.shared(protocol);
     for (name, bytes) in on_both().into_iter().chain(cases) {
         let utxo = shared.fund(&mut cluster.ledger);
-        let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
+        let request = shared.wallet.request_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = bytes(&mut shared, &request.intent, &utxo);
         let attempt = shared.wallet.attempt(unsigned, fee);
         shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
@@ -229,7 +229,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let single = cluster.create_wallet(NETWORK);
     let utxo = shared.fund(&mut cluster.ledger);
     let second = shared.fund(&mut cluster.ledger);
-    let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
+    let request = shared.wallet.request_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
     let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
     shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
@@ -256,14 +256,14 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     // A transaction with both UTXOs could be sent besides one that spends only the first, and so
     // pay twice. Only its bytes show this.
     let both = shared.over(&shared.descriptor, &request.intent, &[utxo, second.clone()], FEE);
-    let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
+    let request = shared.wallet.request_and_approve(&mut cluster.ledger);
     shared.authorize(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
     let response = cluster.reader(0).sign_alone(request.intent.transfer, 1);
     assert_response("cosigners-utxo-of-another-transfer", &response);
     cluster.pays_together(&mut shared);
 
     let utxo = single.fund(&mut cluster.ledger);
-    let request = single.ask_and_approve(&mut cluster.ledger);
+    let request = single.request_and_approve(&mut cluster.ledger);
     let (own, previous) = {
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, shared.wallet.deposit.as_str()).unwrap();

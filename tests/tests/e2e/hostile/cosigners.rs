@@ -205,7 +205,7 @@ impl Cluster {
     #[track_caller]
     pub(super) fn pays_together(&mut self, shared: &mut Shared) {
         let utxo = shared.fund(&mut self.ledger);
-        let request = shared.wallet.ask_and_approve(&mut self.ledger);
+        let request = shared.wallet.request_and_approve(&mut self.ledger);
         let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
         shared.authorize(&mut self.ledger, &request, attempt, &utxo);
         self.both_sign(shared, &request, 1);

@@ -57,7 +57,7 @@ fn payload(ledger: &mut TestLedger, text: impl Into<String>) -> Vec<LogEntry> {
 /// Several honest entries that follow the log.
 fn several(ledger: &mut TestLedger, wallet: &TestWallet) -> Vec<LogEntry> {
     let before = ledger.head();
-    wallet.ask_and_approve(ledger);
+    wallet.request_and_approve(ledger);
     written(ledger, before)
 }
 
@@ -91,13 +91,13 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
         ("chain-time-that-runs-backwards", |ledger, wallet| {
             let before = ledger.head();
             ledger.now = Timestamp::from_micros(ledger.now.micros() - 9_000_000);
-            wallet.ask(ledger);
+            wallet.request_withdrawal(ledger);
             written(ledger, before)
         }),
         ("chain-time-that-has-not-come", |ledger, wallet| {
             let before = ledger.head();
             ledger.now = clock().plus_seconds(3600);
-            wallet.ask(ledger);
+            wallet.request_withdrawal(ledger);
             written(ledger, before)
         }),
         ("chain-unknown-command", |ledger, _| {
@@ -122,25 +122,25 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
 fn forged_votes() -> Vec<(&'static str, Lie)> {
     vec![
         ("vote-approval-with-strangers-signature", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let text = f.approval_message(request.proposal, BEN, Vote::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
             written(f, before)
         }),
         ("vote-approval-counted-twice", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             f.approve(request.proposal, &[BEN]);
             vote(f, &request, BEN, None, None);
             written(f, before)
         }),
         ("vote-approval-under-unknown-key", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let key = SigningKey::generate(&mut rand::rngs::OsRng);
             vote(f, &request, BEN, Some(&key), None);
             written(f, before)
         }),
         ("vote-approval-from-outside-group", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             vote(f, &request, DAN, None, None);
             written(f, before)
         }),
@@ -156,17 +156,17 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
         }),
         ("vote-approval-of-another-proposal", |f, c| {
             let before = f.head();
-            let (request, other) = (c.ask(f), c.ask(f));
+            let (request, other) = (c.request_withdrawal(f), c.request_withdrawal(f));
             let text = f.approval_message(other.proposal, BEN, Vote::Approve);
             vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
         ("vote-approval-of-failed-transfer", |f, c| {
-            let (before, failed) = (f.head(), c.ask_and_approve(f));
+            let (before, failed) = (f.head(), c.request_and_approve(f));
             let text = f.approval_message(failed.proposal, BEN, Vote::Approve);
             let (transfer, reason) = (failed.intent.transfer, any_failure());
             f.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
-            let again = c.ask(f);
+            let again = c.request_withdrawal(f);
             vote(f, &again, BEN, None, Some(text));
             written(f, before)
         }),
@@ -193,13 +193,13 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
             written(f, before)
         }),
         ("vote-no-counted-as-yes", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let text = f.approval_message(request.proposal, BEN, Vote::Reject);
             vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
         ("vote-quorum-after-one-approval", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let (approval, approvers) =
                 (f.vote(request.proposal, BEN, Vote::Approve), [ANN, BEN, CAT].into());
             let event = ProposalEvent::from(QuorumReached { approvers });
@@ -213,7 +213,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
             written(f, before)
         }),
         ("vote-approval-after-no-of-two", |f, c| {
-            let (before, request) = (f.head(), c.ask(f));
+            let (before, request) = (f.head(), c.request_withdrawal(f));
             let mut text = String::new();
             for approver in [BEN, CAT] {
                 text = f.approval_message(request.proposal, approver, Vote::Reject);
@@ -243,19 +243,25 @@ fn forged_lists() -> Vec<(&'static str, Lie)> {
     vec![
         ("vote-list-with-another-proposal", |ledger, wallet| {
             let before = ledger.head();
-            let proposals = [wallet.ask(ledger).proposal, wallet.ask(ledger).proposal];
+            let proposals = [
+                wallet.request_withdrawal(ledger).proposal,
+                wallet.request_withdrawal(ledger).proposal,
+            ];
             force_list(ledger, &proposals[..1], &proposals);
             written(ledger, before)
         }),
         ("vote-list-with-proposal-twice", |ledger, wallet| {
             let before = ledger.head();
-            let proposal = wallet.ask(ledger).proposal;
+            let proposal = wallet.request_withdrawal(ledger).proposal;
             force_list(ledger, &[proposal], &[proposal, proposal]);
             written(ledger, before)
         }),
         ("vote-list-counted-twice", |ledger, wallet| {
             let before = ledger.head();
-            let proposals = [wallet.ask(ledger).proposal, wallet.ask(ledger).proposal];
+            let proposals = [
+                wallet.request_withdrawal(ledger).proposal,
+                wallet.request_withdrawal(ledger).proposal,
+            ];
             force_list(ledger, &proposals, &proposals);
             force_list(ledger, &proposals, &proposals);
             written(ledger, before)

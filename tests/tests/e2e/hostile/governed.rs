@@ -39,7 +39,7 @@ use super::forgery::Forgery as _;
 const LARGE: u128 = AMOUNT + 1;
 const WAITS_S: u64 = 3_600;
 /// The daily limit for the second destination.
-const MOST: u128 = 500_000;
+const MAX: u128 = 500_000;
 
 /// The command that asks a quorum.
 pub(super) fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
@@ -94,7 +94,7 @@ fn limit(policy: &mut Policy, second: &Address) {
     let daily = RuleEffect::Velocity(Velocity {
         window_s: 86_400,
         per: LimitPer::Destination,
-        max: VelocityLimit::Amount { asset, units: Amount::new(MOST) },
+        max: VelocityLimit::Amount { asset, units: Amount::new(MAX) },
     });
     policy.rules.push(PolicyRule {
         scope: Scope { destinations: [label("second")].into(), ..Scope::default() },
@@ -197,9 +197,9 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         ("rule-limit-split-in-three", |f, c| {
             let before = f.head();
             let second = second_of(f);
-            let (_, first) = request(f, c, MOST / 2, Some(&second));
-            let (_, second_request) = request(f, c, MOST / 2, Some(&second));
-            let (_, third) = request(f, c, MOST / 2, Some(&second));
+            let (_, first) = request(f, c, MAX / 2, Some(&second));
+            let (_, second_request) = request(f, c, MAX / 2, Some(&second));
+            let (_, third) = request(f, c, MAX / 2, Some(&second));
             let mut forgetful = f.clone();
             forgetful.run(first.clone());
             let events = forgetful.decide(third.clone());
@@ -211,8 +211,8 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         ("rule-limit-by-race-of-two", |f, c| {
             let before = f.head();
             let second = second_of(f);
-            let (_, first) = request(f, c, MOST, Some(&second));
-            let (_, second_request) = request(f, c, MOST, Some(&second));
+            let (_, first) = request(f, c, MAX, Some(&second));
+            let (_, second_request) = request(f, c, MAX, Some(&second));
             let events = f.decide(second_request.clone());
             f.run(first);
             f.force(second_request, events);
@@ -222,7 +222,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let before = f.head();
             let second = second_of(f);
             f.now = clock().plus_seconds(86_401);
-            let (_, two) = request(f, c, MOST, Some(&second));
+            let (_, two) = request(f, c, MAX, Some(&second));
             f.run(two);
             written(f, before)
         }),
@@ -297,7 +297,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-attempt-by-quarantined-signer", |f, c| {
             let before = f.head();
-            let (utxo, request) = (c.fund(f), c.ask_and_approve(f));
+            let (utxo, request) = (c.fund(f), c.request_and_approve(f));
             let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
             let transfer = request.intent.transfer;
             let command = Command::AuthorizeAttempt { transfer, attempt, spends };
@@ -310,7 +310,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-approval-by-removed-user", |f, c| {
             let before = f.head();
-            let request = c.ask(f);
+            let request = c.request_withdrawal(f);
             let vote = Vote::Approve;
             let text = f.approval_message(request.proposal, DAN, vote);
             agree(f, Subject::Users(UserChange::Remove { user: DAN }));
@@ -381,7 +381,7 @@ fn signers_stop_if_the_server_lies_about_builds() {
             Box::new(|f, c| {
                 let before = f.head();
                 let utxo = c.fund(f);
-                let request = c.ask_and_approve(f);
+                let request = c.request_and_approve(f);
                 let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
                 let transfer = request.intent.transfer;
                 let command = Command::AuthorizeAttempt { transfer, attempt, spends };
@@ -421,7 +421,7 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
 fn removed_approvers_and_quarantined_signers_no_longer_count() {
     let (mut cluster, wallet, _) = governed(clock());
     let utxo = wallet.fund(&mut cluster.ledger);
-    let request = wallet.ask(&mut cluster.ledger);
+    let request = wallet.request_withdrawal(&mut cluster.ledger);
     cluster.ledger.approve(request.proposal, &[BEN]);
     cluster.ledger.approve(request.proposal, &[DAN]);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);

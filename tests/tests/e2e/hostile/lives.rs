@@ -86,26 +86,26 @@ fn brief(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
 pub(super) fn lives() -> Vec<(&'static str, End)> {
     vec![
         ("life-never-asked-for", |_, _| TransferId(Uuid::now_v7())),
-        ("life-asked-for", |w, c| c.ask(&mut w.ledger).intent.transfer),
+        ("life-asked-for", |w, c| c.request_withdrawal(&mut w.ledger).intent.transfer),
         ("life-approved-by-one", |w, c| {
             let f = &mut w.ledger;
-            let request = c.ask(f);
+            let request = c.request_withdrawal(f);
             f.approve(request.proposal, &[BEN]);
             request.intent.transfer
         }),
         ("life-approved-without-transaction", |w, c| {
-            c.ask_and_approve(&mut w.ledger).intent.transfer
+            c.request_and_approve(&mut w.ledger).intent.transfer
         }),
         ("life-canceled", |w, c| {
             let f = &mut w.ledger;
-            let request = c.ask(f);
+            let request = c.request_withdrawal(f);
             let (proposal, initiator) = (request.proposal, INITIATOR);
             f.run(Command::CancelProposal { proposal, user: initiator });
             request.intent.transfer
         }),
         ("life-rejected", |w, c| {
             let f = &mut w.ledger;
-            let request = c.ask(f);
+            let request = c.request_withdrawal(f);
             f.run(f.vote(request.proposal, ANN, Vote::Reject));
             f.run(f.vote(request.proposal, BEN, Vote::Reject));
             request.intent.transfer
@@ -127,7 +127,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         ("life-failed", |w, c| {
             let f = &mut w.ledger;
             // Without an attempt no signer has to abstain.
-            let transfer = c.ask_and_approve(f).intent.transfer;
+            let transfer = c.request_and_approve(f).intent.transfer;
             let (reason, abstentions) = (any_failure(), Vec::new());
             f.run(Command::FailTransfer { transfer, reason, abstentions });
             transfer

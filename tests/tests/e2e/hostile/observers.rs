@@ -293,7 +293,7 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
 
 /// Authorizes the honest first attempt of a new payment on Ethereum. Returns the transfer and its nonce.
 fn attempt_payment(ledger: &mut TestLedger, ether: &TestWallet) -> (TransferId, u64) {
-    let request = ether.ask_and_approve(ledger);
+    let request = ether.request_and_approve(ledger);
     let nonce = ether.next_nonce(ledger);
     let attempt = ether.attempt(ether.payment(&request.intent, nonce), FEE);
     ether.authorize(ledger, &request, attempt, Spends::AccountNonce(nonce));

@@ -219,7 +219,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-unapproved-attempt", |f, c| {
             let before = f.head();
-            let (utxo, request) = (c.fund(f), c.ask(f));
+            let (utxo, request) = (c.fund(f), c.request_withdrawal(f));
             force_attempt(f, c, &request, &utxo);
             written(f, before)
         }),
@@ -244,13 +244,14 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-utxos-that-another-transfer-has", |f, c| {
             let before = f.head();
-            let (utxo, first, second) = (c.fund(f), c.ask_and_approve(f), c.ask_and_approve(f));
+            let (utxo, first, second) =
+                (c.fund(f), c.request_and_approve(f), c.request_and_approve(f));
             c.authorize_honestly(f, &first, &utxo);
             force_attempt(f, c, &second, &utxo);
             written(f, before)
         }),
         ("power-failed-transfer-that-keeps-its-hold", |f, c| {
-            let (before, request) = (f.head(), c.ask_and_approve(f));
+            let (before, request) = (f.head(), c.request_and_approve(f));
             force_failure(f, &request, Vec::new());
             written(f, before)
         }),
@@ -374,7 +375,7 @@ fn altered_attempt(
 ) -> Vec<LogEntry> {
     let before = ledger.head();
     let utxo = wallet.fund(ledger);
-    let request = wallet.ask_and_approve(ledger);
+    let request = wallet.request_and_approve(ledger);
     let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
     let spends = Spends::Utxos(vec![utxo.outpoint]);
     let transfer = request.intent.transfer;

@@ -170,7 +170,7 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let utxo = wallet.fund(&mut cluster.ledger);
-    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
@@ -189,7 +189,7 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let utxo = wallet.fund(&mut cluster.ledger);
-    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
@@ -213,7 +213,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let mut cluster = Cluster::start(clock());
     let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
     let utxo = wallet.fund(&mut cluster.ledger);
-    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let SignerResponse::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };

@@ -129,7 +129,7 @@ fn cpfp_children() -> Vec<(&'static str, Bent)> {
 /// An honest attempt that is signed.
 fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
     let utxo = c.fund(&mut cluster.ledger);
-    let request = c.ask_and_approve(&mut cluster.ledger);
+    let request = c.request_and_approve(&mut cluster.ledger);
     c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     cluster.sign(c, request.intent.transfer);
     (request, utxo)
@@ -276,7 +276,7 @@ fn account_replacements_are_read_by(signer: usize) {
     let mut cluster = Cluster::start(clock());
     let c = account_of(&mut cluster, signer);
     for (name, twist) in on_accounts() {
-        let request = c.ask_and_approve(&mut cluster.ledger);
+        let request = c.request_and_approve(&mut cluster.ledger);
         let nonce = c.next_nonce(&cluster.ledger);
         let spends = || Spends::AccountNonce(nonce);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
@@ -321,11 +321,11 @@ fn cancellations_are_read_by(signer: usize) {
     for (name, twist) in cases {
         // The log has no signed payment, so the cancellation needs no quorum. A second transfer has the
         // next account nonce, and can't confirm before the first one's is used.
-        let request = c.ask_and_approve(&mut cluster.ledger);
+        let request = c.request_and_approve(&mut cluster.ledger);
         let nonce = c.next_nonce(&cluster.ledger);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         c.authorize(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
-        let other = c.ask_and_approve(&mut cluster.ledger);
+        let other = c.request_and_approve(&mut cluster.ledger);
         let next = c.next_nonce(&cluster.ledger);
         let second = c.attempt(c.payment(&other.intent, next), 21_000 * GAS_PRICE);
         c.authorize(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
@@ -407,11 +407,11 @@ fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let mut cluster = Cluster::start(clock());
     let [c, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
     let utxo = c.fund(&mut cluster.ledger);
-    let request = c.ask_and_approve(&mut cluster.ledger);
+    let request = c.request_and_approve(&mut cluster.ledger);
     c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let back = canceled(&mut cluster, &c, &request, &utxo);
     let utxo = c.fund(&mut cluster.ledger);
-    let request = c.ask_and_approve(&mut cluster.ledger);
+    let request = c.request_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
     let (attempt, spends) = c.honest_attempt(&cluster.ledger, &request, &utxo);
     let event = TransferEvent::from(attempt.clone());

@@ -124,7 +124,8 @@ fn with_two_cosigners() -> (Deployment, Custody, Cosigner) {
 fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let (mut strongroom, custody, zurich) = with_two_cosigners();
     let (_, amount, _) = amounts(NETWORK);
-    let (transfer, proposal) = strongroom.desk.ask(&payment(&strongroom, &custody, amount));
+    let (transfer, proposal) =
+        strongroom.desk.request_withdrawal(&payment(&strongroom, &custody, amount));
     let early = psbt(&strongroom, &["export", &transfer]).unwrap_err();
     assert!(early.contains("transfer_state"), "{early}");
     strongroom.desk.approve(&proposal);

@@ -164,18 +164,18 @@ async fn the_dust_limit_of_a_taproot_output_is_the_networks_own() {
     let nodes: [Box<dyn BitcoinRegtest>; 2] = [Box::new(Core::litecoind()), start_bitcoin()];
     for node in nodes {
         let client = node.client();
-        let least = if node.network() == LITECOIN { 3_300 } else { 330 };
+        let min = if node.network() == LITECOIN { 3_300 } else { 330 };
         let spender = Spender::on(node.as_ref(), 15);
         // Small, because nodes refuse transactions whose fee is unusually high.
         let coin = spender.receive(node.as_ref(), 10_000);
-        let dust = spender.spend(&coin, &spender.script(), least - 1);
+        let dust = spender.spend(&coin, &spender.script(), min - 1);
         let response = client.submit(&dust.signed(), 0).await.unwrap();
         let BroadcastOutcome::Rejected(rejection) = response else {
             panic!("{:?}: {response:?}", node.network())
         };
         assert!(rejection.message.contains("dust"), "{}", rejection.message);
         assert_eq!(rejection.reason, RejectionReason::Invalid);
-        let enough = spender.spend(&coin, &spender.script(), least);
+        let enough = spender.spend(&coin, &spender.script(), min);
         let response = client.submit(&enough.signed(), 0).await.unwrap();
         assert_eq!(response, BroadcastOutcome::Accepted);
     }

@@ -25,7 +25,7 @@ fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
 
 /// Requests these withdrawals, and returns the IDs of their transfers and proposals.
 fn ask_for(desk: &Desk, payments: &[Payment], max_fee: u128) -> (Vec<String>, Vec<String>) {
-    payments.iter().map(|payment| desk.ask(&payment.with_max_fee(max_fee))).unzip()
+    payments.iter().map(|payment| desk.request_withdrawal(&payment.with_max_fee(max_fee))).unzip()
 }
 
 /// Approves payments, and returns the batch that all of them join.

@@ -69,8 +69,8 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     let forbidden = &payments[0].destination;
 
     // Both payments have their nonces, but no signer has read them.
-    let (first, first_question) = strongroom.desk.ask(&payments[0]);
-    let (second, second_question) = strongroom.desk.ask(&payments[1]);
+    let (first, first_question) = strongroom.desk.request_withdrawal(&payments[0]);
+    let (second, second_question) = strongroom.desk.request_withdrawal(&payments[1]);
     strongroom.signal_signers("STOP");
     strongroom.desk.approve(&first_question);
     strongroom.desk.await_attempt(&first, 1, "authorized_at");

@@ -14,8 +14,16 @@ use std::{collections::BTreeSet, env, fs, path::Path};
 fn rules() -> Vec<PolicyRule> {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
     let tiers = vec![
-        ApprovalTier { up_to: Amount::new(100), require: vec![ask(1, "board")], delay_s: 0 },
-        ApprovalTier { up_to: Amount::new(200), require: vec![ask(2, "board")], delay_s: 60 },
+        ApprovalTier {
+            up_to: Amount::new(100),
+            require: vec![approvals_from(1, "board")],
+            delay_s: 0,
+        },
+        ApprovalTier {
+            up_to: Amount::new(200),
+            require: vec![approvals_from(2, "board")],
+            delay_s: 60,
+        },
     ];
     let value = VelocityLimit::Value { minor_units: Amount::new(150) };
     let units = VelocityLimit::Amount { asset: LTC, units: Amount::new(150) };
@@ -75,9 +83,9 @@ fn inputs() -> Vec<TestTransfer> {
 #[test]
 fn the_reasons_of_decisions_match_the_golden_file() {
     let mut policy = policy(rules());
-    let mut decisions: Vec<_> = inputs().iter().map(|input| input.ask(&policy)).collect();
+    let mut decisions: Vec<_> = inputs().iter().map(|input| input.evaluate(&policy)).collect();
     policy.rules.clear();
-    decisions.push(TestTransfer::new().ask(&policy));
+    decisions.push(TestTransfer::new().evaluate(&policy));
     let kinds: BTreeSet<_> =
         decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
     // Later kinds of rule check their verdicts in their own files.

@@ -44,7 +44,7 @@ fn the_value_of_a_token_is_that_of_its_whole_units() {
     input.quote(usdc, 100, input.at);
     for (amount, passes) in [(2_500_000, true), (2_500_001, false)] {
         input.intent.amount = Amount::new(amount);
-        assert_eq!(input.ask(&limited).allowed().is_ok(), passes, "{amount}");
+        assert_eq!(input.evaluate(&limited).allowed().is_ok(), passes, "{amount}");
     }
 }
 
@@ -110,14 +110,14 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
     let mut input = TestTransfer::new();
     input.is_refused(&above, "x-above");
     input.quote(LTC, 1, input.at);
-    assert_eq!(input.ask(&above).delay_s, 0, "one cent is not above one cent");
+    assert_eq!(input.evaluate(&above).delay_s, 0, "one cent is not above one cent");
     input.intent.amount = Amount::new(100_000_001);
-    assert_eq!(input.ask(&above).delay_s, 60);
+    assert_eq!(input.evaluate(&above).delay_s, 60);
 }
 
 #[test]
 fn every_verdict_records_its_reason() {
-    let decision = TestTransfer::new().ask(&policy([]));
+    let decision = TestTransfer::new().evaluate(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
     let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker_not_checker"];
@@ -132,7 +132,7 @@ fn every_verdict_records_its_reason() {
         reasons::permitted(),
         reasons::destination_allowlisted(&label("exchange")),
         reasons::total_approvals(2),
-        reasons::requires_approvals(&[ask(2, "desk")]),
+        reasons::requires_approvals(&[approvals_from(2, "desk")]),
         reasons::within_fee_limit(LTC.amount(Amount::new(10))),
         reasons::enough_other_approvers(),
         reasons::fee_limited(),

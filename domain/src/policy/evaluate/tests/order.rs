@@ -35,8 +35,8 @@ proptest! {
         }),
         input in any_input(),
     ) {
-        let decision = input.ask(&policy);
-        prop_assert_eq!(&decision, &input.ask(&shuffled));
+        let decision = input.evaluate(&policy);
+        prop_assert_eq!(&decision, &input.evaluate(&shuffled));
         prop_assert!(decision.verdicts.is_sorted_by(|a, b| a.rule < b.rule));
     }
 
@@ -47,9 +47,9 @@ proptest! {
         input in any_input(),
     ) {
         let kind = effect.kind();
-        let (before, mut more) = (input.ask(&policy), policy.clone());
+        let (before, mut more) = (input.evaluate(&policy), policy.clone());
         more.rules.push(scoped("z-added", scope, effect));
-        let after = input.ask(&more);
+        let after = input.evaluate(&more);
         let verdicts = by_rule(&after);
         for rule in &policy.rules {
             let was = before.verdicts.iter().find(|verdict| verdict.rule == rule.id);
@@ -68,7 +68,7 @@ proptest! {
         policy in any_policy(),
         input in any_input(),
     ) {
-        let decision = input.ask(&policy);
+        let decision = input.evaluate(&policy);
         let any = |kind| decision.verdicts.iter().any(|v| v.kind == kind && v.passed
             && policy.rules.iter().any(|rule| rule.id == v.rule));
         if let Ok(quorums) = decision.allowed() {

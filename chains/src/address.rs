@@ -103,7 +103,7 @@ pub struct Payable {
     /// The payee's canonical address.
     pub to: Address,
     /// The payee's signed payment request and its amount. `None` for a plain address.
-    pub asks: Option<(PaymentRequest, Amount)>,
+    pub requested_payment: Option<(PaymentRequest, Amount)>,
 }
 
 /// Parses a destination supplied by a payee: an address, or a payment request on networks that use

@@ -34,7 +34,7 @@ pub trait ChainFamily: MessageScheme {
     /// Parses the payment details that a recipient provides: an address or, on Lightning, an
     /// invoice.
     fn payable(&self, network: Network, text: &str) -> Result<Payable, AddressError> {
-        Ok(Payable { to: self.parse_address(network, text)?, asks: None })
+        Ok(Payable { to: self.parse_address(network, text)?, requested_payment: None })
     }
 
     /// Describes what [`Self::payable`] accepts, so that a user knows what to request from the

@@ -391,8 +391,9 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         .zip(*order_date)
         .map(|(external_id, day)| TransferId::for_order(*account, external_id, day));
     // All invoices of a node have the same address. They differ in their payment hash, which is in the request.
-    let is_payee = payable(*network, destination).is_ok_and(|Payable { to, asks }| {
-        to == *proposed_address && asks.map(|(invoice, _)| invoice) == *proposed_invoice
+    let is_payee = payable(*network, destination).is_ok_and(|Payable { to, requested_payment }| {
+        to == *proposed_address
+            && requested_payment.map(|(invoice, _)| invoice) == *proposed_invoice
     });
     first_unequal(&[
         ("external_id", external_id == proposed_external_id),
@@ -469,7 +470,7 @@ mod tests {
             amount: order.amount,
             subtract_fee: false,
             destination: payee.to,
-            request: payee.asks.map(|(invoice, _)| invoice),
+            request: payee.requested_payment.map(|(invoice, _)| invoice),
             call: None,
             to_contract: false,
             fee_account: order.account,

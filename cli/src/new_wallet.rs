@@ -11,7 +11,7 @@ use strongroom_domain::{
     AccountId, Address, Asset, KeyId, Network, ProposalId, SignerId, WalletId,
     call::{Call, Function},
     key::Protocol,
-    policy::{Policy, parse_amount, places},
+    policy::{Policy, decimal_places, parse_amount},
 };
 use strongroom_secrets::{IfExists, write_durably};
 
@@ -175,7 +175,7 @@ impl WalletPay {
             (asset.network().decimals(), None)
         } else {
             let policy: Policy = field(&server.get("/policy").await?, "/policy")?;
-            (places(&policy.tokens, asset)?, self.read_call(&policy, asset)?)
+            (decimal_places(&policy.tokens, asset)?, self.read_call(&policy, asset)?)
         };
         let amount = parse_amount(&self.amount, decimals)?;
         let request = json!({
@@ -208,7 +208,7 @@ impl WalletPay {
         }
         for parameter in function.parameters(network) {
             if let Some((unit, value)) = parameter.asset.zip(values.get_mut(parameter.name)) {
-                *value = parse_amount(value, places(&policy.tokens, unit)?)?.to_string();
+                *value = parse_amount(value, decimal_places(&policy.tokens, unit)?)?.to_string();
             }
         }
         Ok(Some(Call { function: function.clone(), values }))

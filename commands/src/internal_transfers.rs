@@ -94,7 +94,7 @@ impl Job for InternalTransfers {
         wallet: &WalletId,
         scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
-        scratch.rejected.forget(self.bus.now());
+        scratch.rejected.prune(self.bus.now());
         let next = self.advance(*wallet, scratch).await?;
         Ok(scratch.rejected.explain(next, self.bus.now()))
     }

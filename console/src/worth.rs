@@ -12,7 +12,7 @@ impl PageContext {
     pub(super) fn valuation(&self, amount: Amount, asset: Asset) -> Option<Amount> {
         self.state(|state| {
             let policy = &state.governance.in_force().ok()?.policy;
-            Some(policy.worth(asset, amount, &state.prices, self.now)?.value)
+            Some(policy.fiat_value(asset, amount, &state.prices, self.now)?.value)
         })
     }
 

@@ -45,4 +45,4 @@ pub struct Corrupt {
 ///
 /// [`Aggregate::evolve`] reports this as [`Corrupt`], which names the aggregate and the event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct EventMisfit;
+pub(crate) struct EventMismatch;

@@ -150,7 +150,7 @@ impl Attestations {
         self.reorged_wallets.contains(&wallet)
     }
 
-    pub(crate) fn note_reorg(&mut self, wallet: WalletId) {
+    pub(crate) fn record_reorg(&mut self, wallet: WalletId) {
         self.reorged_wallets.insert(wallet);
     }
 
@@ -165,7 +165,7 @@ impl Attestations {
 
     /// Discards the attestations of a fact that is no longer needed, or whose content in the log
     /// has changed.
-    pub(crate) fn forget(&mut self, fact: AttestedFact) {
+    pub(crate) fn prune(&mut self, fact: AttestedFact) {
         self.agreed.remove(&fact);
     }
 

@@ -143,7 +143,7 @@ impl Cancellations {
     /// Updates what each account must spend, if `event` confirms a payment or a cancellation.
     ///
     /// `transfer`, `wallets` and `attestations` must be in their state before the event.
-    pub(crate) fn note(
+    pub(crate) fn track(
         &mut self,
         transfer: &Transfer,
         event: &TransferEvent,

@@ -5,7 +5,7 @@
 //!
 //! Besides the aggregates, the state has many secondary indexes, so that no operation scans
 //! millions of accounts or transfers. Finished transfers, proposals and deposits are pruned after
-//! about a week, which the `forget` functions do (see `closed.rs`).
+//! about a week, which the `prune` functions do (see `closed.rs`).
 
 use crate::{
     AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
@@ -193,7 +193,7 @@ impl State {
             after_each(self, recorded_event);
         }
         self.record_change(recorded);
-        self.forget();
+        self.prune();
         Ok(())
     }
 
@@ -219,7 +219,7 @@ impl State {
     }
 
     /// Prunes a bounded number of the items that were closed more than a week ago.
-    fn forget(&mut self) {
+    fn prune(&mut self) {
         for _ in 0..MAX_PRUNED_AT_ONCE {
             let Some(item) = self.closed.take_due(self.time) else { return };
             match item {
@@ -507,7 +507,7 @@ impl State {
         if let (Deposit::Credited(seen), DepositEvent::Reverted(_)) = (&*deposit, event)
             && self.reserves.open().is_some()
         {
-            self.reconciliation.attestations.note_reorg(seen.wallet);
+            self.reconciliation.attestations.record_reorg(seen.wallet);
         }
         deposit.evolve(event, time)?;
         let awaiting_wallet =
@@ -521,7 +521,7 @@ impl State {
         // another block, it must be cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());
-            self.reconciliation.attestations.forget(AttestedFact::Deposit(id));
+            self.reconciliation.attestations.prune(AttestedFact::Deposit(id));
         }
         let confirmations = match event {
             DepositEvent::Credited(credited) => Some(credited.confirmations),
@@ -649,7 +649,7 @@ impl State {
         let transfer = self.transfers.entry(id).or_default();
         let request_before = transfer.request().cloned();
         // This must precede the event, because a finished transfer has no current attempts.
-        self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.attestations);
+        self.cancellations.track(transfer, event, &self.wallets, &self.reconciliation.attestations);
         let fact_before = AttestedFact::for_transfer(transfer);
         transfer.evolve(event, time)?;
         // An attestation doesn't carry over to a later attempt or a different block.
@@ -657,14 +657,14 @@ impl State {
         if let Some(fact) =
             fact_before.filter(|_| fact_before != AttestedFact::for_transfer(transfer))
         {
-            attestations.forget(fact);
+            attestations.prune(fact);
         }
         if let (TransferEvent::Reverted(_), Some(request)) = (event, transfer.request())
             && self.reserves.open().is_some()
         {
             let receiver = request.internal.as_ref().map(|internal| internal.to);
             for wallet in receiver.into_iter().chain([request.intent.wallet]) {
-                attestations.note_reorg(wallet);
+                attestations.record_reorg(wallet);
             }
         }
         // A new transfer has a request only after the event, and an ending one only before it.
@@ -766,7 +766,7 @@ impl State {
         if let Some(payment) = payment.filter(|_| transfer.is_confirmed())
             && let Ok(governance) = self.governance.in_force()
         {
-            self.paid.note(&payment.intent, &governance.policy);
+            self.paid.track(&payment.intent, &governance.policy);
         }
     }
 

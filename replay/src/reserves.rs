@@ -270,7 +270,7 @@ pub fn reserves(
         sealed.is_some()
     };
     let verifier = walk(source, expected, is_seal, |checked| {
-        owed.note(checked.verifier.state(), checked.recorded);
+        owed.track(checked.verifier.state(), checked.recorded);
         findings.note(checked.verifier.state(), checked.recorded, number);
         Ok(())
     })?;

@@ -122,7 +122,7 @@ fn proven(checked: &CheckedReceipt) -> Proven {
         position: entry.position.get(),
         time: entry.time.to_string(),
         actor: entry.actor.clone(),
-        is_whole: checked.is_whole(),
+        is_whole: checked.is_fully_disclosed(),
         command,
         events,
         tree: checkpoint.head(),

@@ -82,7 +82,7 @@ fn with_hsm() {
 /// Measures the baseline and each kind of KEK, and prints the results.
 fn compare(home: &Path) {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let local = VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,

@@ -386,7 +386,7 @@ impl Follower {
         now: Timestamp,
     ) -> Result<u64, FollowError> {
         self.check_running()?;
-        self.witness_progress.note(checkpoint.head().size, checkpoint.cosigners(), now);
+        self.witness_progress.track(checkpoint.head().size, checkpoint.cosigners(), now);
         // An overlap of 1 is a majority: any two majorities have a witness in common.
         let majority = self.replayed.verified.state().governance.in_force()?.cosignatures(1);
         Ok(self.witness_progress.size(majority))
@@ -484,8 +484,8 @@ impl ReplayedState {
     ) -> Result<(), Violation> {
         let Self { verified, required_positions, arrivals } = self;
         let note = |state: &State, event: RecordedEvent<'_>| {
-            required_positions.note(event, state);
-            arrivals.note(event, state, this_signer, arrived_at);
+            required_positions.record(event, state);
+            arrivals.track(event, state, this_signer, arrived_at);
         };
         match trust {
             Trust::Nothing => accept(verified, recorded, note),

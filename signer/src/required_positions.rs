@@ -49,15 +49,15 @@ struct Ceremony {
 
 impl RequiredPositions {
     /// Updates the positions for one event of a verified entry. `state` already includes the event.
-    pub fn note(&mut self, recorded: RecordedEvent<'_>, state: &State) {
+    pub fn record(&mut self, recorded: RecordedEvent<'_>, state: &State) {
         let position = recorded.head.position.get();
         if let (Stream::Transfer(id), Event::Transfer(event)) = (recorded.stream, recorded.event) {
-            self.note_transfer(id, event, position);
+            self.record_transfer(id, event, position);
         }
         if let (Stream::Key(id), Event::Key(event)) = (recorded.stream, recorded.event) {
-            self.note_key(id, event, position);
+            self.record_key(id, event, position);
             if let KeyEvent::Proven(proven) = event {
-                self.note_proof_of_possession(id, check_proven(state, id, proven), position);
+                self.record_proof_of_possession(id, check_proven(state, id, proven), position);
             }
         }
         if let Event::Reserves(ReservesEvent::Committed(_) | ReservesEvent::Counted(_)) =
@@ -67,7 +67,7 @@ impl RequiredPositions {
         }
     }
 
-    fn note_proof_of_possession(
+    fn record_proof_of_possession(
         &mut self,
         id: KeyId,
         verified: Result<(), ProofOfPossessionError>,
@@ -85,7 +85,7 @@ impl RequiredPositions {
         }
     }
 
-    fn note_transfer(&mut self, id: TransferId, event: &TransferEvent, position: u64) {
+    fn record_transfer(&mut self, id: TransferId, event: &TransferEvent, position: u64) {
         match event {
             TransferEvent::Requested(_)
             | TransferEvent::InternalRequested(_)
@@ -121,7 +121,7 @@ impl RequiredPositions {
         }
     }
 
-    fn note_key(&mut self, id: KeyId, event: &KeyEvent, position: u64) {
+    fn record_key(&mut self, id: KeyId, event: &KeyEvent, position: u64) {
         if let KeyEvent::Activated(_) | KeyEvent::EpochAdvanced(_) | KeyEvent::Released(_) = event {
             self.proofs.insert(id, position);
         }

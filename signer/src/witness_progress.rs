@@ -31,7 +31,7 @@ struct Cosignature {
 
 impl WitnessProgress {
     /// Records that `cosigners` cosigned the first `size` entries.
-    pub fn note(&mut self, size: u64, cosigners: &[Cosigner], now: Timestamp) {
+    pub fn track(&mut self, size: u64, cosigners: &[Cosigner], now: Timestamp) {
         for cosigner in cosigners {
             let at = if cosigner.at > latest_valid_time(now) { 0 } else { cosigner.at };
             let newest = self.newest.entry(cosigner.name.clone()).or_default();

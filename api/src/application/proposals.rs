@@ -151,7 +151,7 @@ impl Application {
         for (asset, token) in &policy.tokens.0 {
             let node = self.0.parts.nodes.node(asset.network());
             let Some(node) = node.filter(|_| !admitted.0.contains_key(asset)) else { continue };
-            let why = node.why_unsupported(token).await;
+            let why = node.unsupported_reason(token).await;
             if let Some(why) = why.map_err(|error| ApiError::Unavailable(error.to_string()))? {
                 let reason = reasons::token_not_admissible(*asset).with_diagnostic(why);
                 return Err(Refusal::new(ErrorCode::PolicyInvalid, reason).into());

@@ -108,8 +108,10 @@ impl Application {
         let network = network.unwrap_or_else(|| request.asset.network());
         let payable = strongroom_chains::payable(network, &request.destination)
             .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
-        if let Some((_, amount)) =
-            payable.asks.as_ref().filter(|(_, invoice_amount)| *invoice_amount != request.amount)
+        if let Some((_, amount)) = payable
+            .requested_payment
+            .as_ref()
+            .filter(|(_, invoice_amount)| *invoice_amount != request.amount)
         {
             let asset = network.native_asset();
             let reason = reasons::amount_differs_from_invoice(
@@ -139,7 +141,7 @@ impl Application {
             amount: request.amount,
             subtract_fee: request.subtract_fee,
             destination: payable.to,
-            request: payable.asks.map(|(request, _)| request),
+            request: payable.requested_payment.map(|(request, _)| request),
             call: None,
             to_contract: false,
             external_id: request.external_id.clone(),

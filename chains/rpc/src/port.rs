@@ -87,7 +87,7 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// Inspects a token's contract, and returns the reason if wallets can't hold it, as with a
     /// rebasing token.
-    fn why_unsupported<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
+    fn unsupported_reason<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -114,7 +114,7 @@ pub trait ChainNode: Any + Send + Sync {
     /// Returns the amounts of `tokens` that the contract call `id` took from `caller`, including
     /// those that no contract logged. `None` if no event log shows any and the node has pruned the
     /// block's state.
-    fn tokens_taken<'a>(
+    fn tokens_spent<'a>(
         &'a self,
         _caller: &'a Address,
         _id: &'a Txid,

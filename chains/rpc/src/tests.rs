@@ -247,7 +247,7 @@ async fn any_numeric_shares_result_identifies_a_rebasing_token() {
     ] {
         let (asset, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
         let node = connect(Network::ETHEREUM, serve(evm_balances(response.clone())).await).unwrap();
-        let why = node.why_unsupported(tokens.get(asset).unwrap()).await;
+        let why = node.unsupported_reason(tokens.get(asset).unwrap()).await;
         assert_eq!(why.ok().map(|why| why.is_some()), expected, "{response}");
     }
 }

@@ -3,8 +3,8 @@
 //! collateral.
 //!
 //! `check/tests.rs` has the cases that all networks share, and the [`ApprovedWithdrawal`] fixture,
-//! whose `judge` runs the signers' checks on a transaction. `tests/vectors/SOURCES.md` documents
-//! the sources of the vectors.
+//! whose `verify_attempt` runs the signers' checks on a transaction. `tests/vectors/SOURCES.md`
+//! documents the sources of the vectors.
 
 use super::{
     Cardano, CardanoTxParams, Chain, address,
@@ -261,7 +261,7 @@ fn the_ada_sent_with_a_token_counts_toward_the_fee() {
     let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + TOKEN_OUTPUT_ADA).into()));
     assert_eq!(
-        withdrawal.judge(bytes(&honest)).unwrap().sign.len(),
+        withdrawal.verify_attempt(bytes(&honest)).unwrap().sign.len(),
         2,
         "the inputs are at two addresses"
     );
@@ -293,7 +293,7 @@ fn the_ada_sent_with_a_token_counts_toward_the_fee() {
         bytes(&Transaction { keys: vec![[7; 32]], ..honest.clone() }),
     ];
     for (number, bytes) in wrong.into_iter().enumerate() {
-        let result = withdrawal.judge(bytes);
+        let result = withdrawal.verify_attempt(bytes);
         assert!(result.is_err(), "case {number}");
         refused(result, ErrorCode::SignerIntentMismatch);
     }
@@ -330,7 +330,7 @@ fn a_payment_that_needs_too_many_utxos_fails_as_too_large() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
     withdrawal.intent.amount = Amount::new(105_000_000);
     // Called only for its side effect of approving the modified intent.
-    drop(withdrawal.judge(Bytes::default()));
+    drop(withdrawal.verify_attempt(Bytes::default()));
     let utxos: Vec<Utxo> = (1..=110).map(|number| utxo(number, 1_000_000)).collect();
     let none = planned(&withdrawal, &utxos).unwrap_err();
     assert!(matches!(none, PlanError::TooLarge(_)), "{none:?}");
@@ -351,7 +351,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) =
             (Amount::new(amount), subtract_fee);
         // Called only for its side effect of approving the modified intent.
-        drop(withdrawal.judge(Bytes::default()));
+        drop(withdrawal.verify_attempt(Bytes::default()));
         let (planned, spends) = planned(&withdrawal, &utxos).unwrap();
         let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
         let spent: Vec<Utxo> =
@@ -359,7 +359,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         withdrawal.reserve(&spent, 0);
         let decoded = Cardano.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
         assert_eq!(decoded.cost, planned.fee, "{amount}");
-        withdrawal.judge(planned.unsigned.clone()).unwrap();
+        withdrawal.verify_attempt(planned.unsigned.clone()).unwrap();
         let read = Transaction::parse(planned.unsigned.as_slice()).unwrap();
         let size = u64::try_from(planned.unsigned.as_slice().len()).unwrap();
         assert!(read.fee >= PER_BYTE * size + PER_TRANSACTION, "the fee is below the minimum");
@@ -379,7 +379,7 @@ fn only_a_cold_wallets_transaction_may_never_expire() {
     let never = Bytes(Transaction { ttl: None, ..transaction }.unsigned().unwrap());
     for (tier, is_allowed) in [(Tier::Hot, false), (Tier::Warm, false), (Tier::Cold, true)] {
         withdrawal.active_wallet.tier = tier;
-        assert_eq!(withdrawal.judge(never.clone()).is_ok(), is_allowed, "{tier:?}");
+        assert_eq!(withdrawal.verify_attempt(never.clone()).is_ok(), is_allowed, "{tier:?}");
     }
 }
 

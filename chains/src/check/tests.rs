@@ -1,10 +1,10 @@
 //! Tests the checks that signers run before they sign, with the same attacks on every network.
 //!
 //! [`ApprovedWithdrawal`] is a wallet with one approved withdrawal, described by its *intent*.
-//! [`ApprovedWithdrawal::judge`] plays a possibly compromised server: it records arbitrary bytes as
-//! the first *attempt* (one candidate transaction of a transfer), and returns the signers' verdict.
-//! Signers must refuse anything but the approved payment, and any attempt that could take effect in
-//! addition to an earlier one.
+//! [`ApprovedWithdrawal::verify_attempt`] plays a possibly compromised server: it records arbitrary
+//! bytes as the first *attempt* (one candidate transaction of a transfer), and returns the signers'
+//! verdict. Signers must refuse anything but the approved payment, and any attempt that could take
+//! effect in addition to an earlier one.
 //!
 //! A *family* is the implementation that related networks share, such as all EVM chains. The tests
 //! of each family reuse this fixture.
@@ -199,8 +199,9 @@ impl ApprovedWithdrawal {
         request.internal = None;
     }
 
-    /// Like [`Self::judge`], for an internal transfer within the wallet that spends from `from`.
-    pub(crate) fn judge_internal_transfer(
+    /// Like [`Self::verify_attempt`], for an internal transfer within the wallet that spends from
+    /// `from`.
+    pub(crate) fn verify_internal_transfer(
         &mut self,
         from: AddressPath,
         unsigned: Bytes,
@@ -375,13 +376,13 @@ impl ApprovedWithdrawal {
 
     /// Approves the current intent afresh, records `unsigned` as the first attempt, and runs the
     /// signers' checks on it.
-    pub(crate) fn judge(&mut self, unsigned: Bytes) -> Result<CheckedTx, Refusal> {
+    pub(crate) fn verify_attempt(&mut self, unsigned: Bytes) -> Result<CheckedTx, Refusal> {
         self.approve();
         self.record(self.attempt(unsigned));
         self.check()
     }
 
-    /// Like [`Self::judge`], but the logged fee differs from the transaction's cost by
+    /// Like [`Self::verify_attempt`], but the logged fee differs from the transaction's cost by
     /// `fee_offset`.
     fn judge_with_fee_offset(
         &mut self,
@@ -407,7 +408,7 @@ impl ApprovedWithdrawal {
     /// returns the transaction.
     fn record_payment(&mut self) -> ::bitcoin::Transaction {
         let payment = self.payment(&self.intent, &utxos(), NONCE);
-        self.judge(payment.clone()).unwrap();
+        self.verify_attempt(payment.clone()).unwrap();
         let signed = ::bitcoin::Psbt::deserialize(payment.as_slice()).unwrap().unsigned_tx;
         let raw = ::bitcoin::consensus::encode::serialize(&signed).into();
         let transaction = signed.compute_txid().to_string().into();
@@ -435,7 +436,7 @@ fn an_approved_payment_is_permitted() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        let checked = withdrawal.judge(payment).unwrap();
+        let checked = withdrawal.verify_attempt(payment).unwrap();
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
     }
 }
@@ -451,12 +452,16 @@ fn a_refusal_names_the_field_that_differs() {
         withdrawal.intent.amount = sats(1);
         let expected =
             reasons::transaction_amount_mismatch(asset.amount(amount), asset.amount(sats(1)));
-        assert_eq!(withdrawal.judge(payment.clone()).unwrap_err().reason, expected, "{network}");
+        assert_eq!(
+            withdrawal.verify_attempt(payment.clone()).unwrap_err().reason,
+            expected,
+            "{network}"
+        );
 
         let approved: Address = "elsewhere".parse().unwrap();
         let expected = reasons::transaction_destination_mismatch(&destination, &approved);
         withdrawal.intent.destination = approved;
-        assert_eq!(withdrawal.judge(payment).unwrap_err().reason, expected, "{network}");
+        assert_eq!(withdrawal.verify_attempt(payment).unwrap_err().reason, expected, "{network}");
     }
 }
 
@@ -465,10 +470,10 @@ fn a_refusal_distinguishes_a_wrong_nonce_from_a_short_reservation() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let [honest, other] =
         [NONCE, OTHER_NONCE].map(|nonce| withdrawal.payment(&withdrawal.intent, &utxos(), nonce));
-    let refusal = withdrawal.judge(other).unwrap_err();
+    let refusal = withdrawal.verify_attempt(other).unwrap_err();
     assert_eq!(refusal.reason, reasons::transaction_nonce_not_reserved(OTHER_NONCE));
     withdrawal.reserve_native(1);
-    let refusal = withdrawal.judge(honest).unwrap_err();
+    let refusal = withdrawal.verify_attempt(honest).unwrap_err();
     assert_eq!(refusal.reason, reasons::transaction_funds_not_reserved());
 }
 
@@ -478,9 +483,9 @@ fn a_payment_with_subtract_fee_delivers_the_remainder() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) = (sats(PAID + MAX_FEE), true);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
+        assert!(withdrawal.verify_attempt(payment.clone()).is_ok(), "{network}");
         withdrawal.intent.subtract_fee = false;
-        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -494,8 +499,8 @@ fn a_payment_may_use_as_much_gas_as_its_max_fee_covers() {
         let gas = Gas { limit, max_fee_per_gas: 40, max_priority_fee: 2 };
         ethereum::build(chain, &uncapped, NONCE, gas).unwrap().to_bytes()
     };
-    withdrawal.judge(pay(MAX_FEE / 40)).unwrap();
-    refused(withdrawal.judge(pay(MAX_FEE / 40 + 1)), ErrorCode::SignerIntentMismatch);
+    withdrawal.verify_attempt(pay(MAX_FEE / 40)).unwrap();
+    refused(withdrawal.verify_attempt(pay(MAX_FEE / 40 + 1)), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -508,7 +513,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         withdrawal.intent.asset = usdc;
         let approved = withdrawal.intent.clone();
         let honest = withdrawal.payment(&approved, &[], NONCE);
-        let checked = withdrawal.judge(honest.clone()).unwrap();
+        let checked = withdrawal.verify_attempt(honest.clone()).unwrap();
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
         let own = withdrawal.active_wallet.addresses.keys().next().cloned().unwrap();
         for wrong in [
@@ -518,18 +523,18 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
             Intent { amount: Amount::ZERO, destination: own, ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &[], NONCE);
-            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
         }
         // Swap the selector of `transfer` for that of `approve`, which has the same arguments.
         let at = honest.0.windows(4).position(|four| four == [0xa9, 0x05, 0x9c, 0xbb]).unwrap();
         let mut approve = honest.clone();
         approve.0[at..at + 4].copy_from_slice(&[0x09, 0x5e, 0xa7, 0xb3]);
-        refused(withdrawal.judge(approve), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(approve), ErrorCode::SignerIntentMismatch);
         withdrawal.intent.subtract_fee = true;
-        refused(withdrawal.judge(honest.clone()), ErrorCode::AmountInvalid);
+        refused(withdrawal.verify_attempt(honest.clone()), ErrorCode::AmountInvalid);
         withdrawal.intent.subtract_fee = false;
         withdrawal.tokens = Tokens::default();
-        refused(withdrawal.judge(honest), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(honest), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -545,7 +550,7 @@ fn a_token_payment_is_valid_only_on_its_own_network() {
     let polygon = on(Network::POLYGON);
     let payment = polygon.payment(&polygon.intent, &[], NONCE);
     for network in Network::ALL.into_iter().filter(|network| network.namespace() == "eip155") {
-        let result = on(network).judge(payment.clone());
+        let result = on(network).verify_attempt(payment.clone());
         assert_eq!(result.is_ok(), network == Network::POLYGON, "{network}");
     }
 }
@@ -567,7 +572,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
         let own = withdrawal.active_wallet.addresses.keys().next();
         let own = own.cloned().unwrap();
         let honest = withdrawal.payment(&approved, &[], NONCE);
-        withdrawal.judge(honest.clone()).unwrap();
+        withdrawal.verify_attempt(honest.clone()).unwrap();
         let asset = |text: String| text.parse::<Asset>().unwrap();
         for wrong in [
             Intent {
@@ -578,7 +583,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             Intent { destination: own, ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &[], NONCE);
-            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
         }
         let input = TxEip1559::decode(&mut &honest.0[1..]).unwrap().input.to_vec();
         let arguments: Vec<&[u8]> = input[4..].chunks(32).collect();
@@ -603,7 +608,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("longer", [input.as_slice(), &[0]].concat()),
             ("a second encoding", dirty_address_padding),
         ] {
-            let result = withdrawal.judge(with_call_data(&honest, data));
+            let result = withdrawal.verify_attempt(with_call_data(&honest, data));
             assert_eq!(
                 result.unwrap_err().code,
                 ErrorCode::SignerIntentMismatch,
@@ -618,7 +623,7 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        withdrawal.judge(payment).unwrap();
+        withdrawal.verify_attempt(payment).unwrap();
         // A forged log claims that the third party's address belongs to the receiving wallet.
         let mut active_wallet = withdrawal.active_wallet.clone();
         let to = withdrawal.intent.destination.clone();
@@ -652,7 +657,7 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
             for flipped in [0x01, 0x80, 0xff] {
                 let mut changed = payment.clone();
                 changed.0[at] ^= flipped;
-                if withdrawal.judge(changed.clone()).is_ok() {
+                if withdrawal.verify_attempt(changed.clone()).is_ok() {
                     let decoded = family.decode(&withdrawal.wallet_context(), &changed).unwrap();
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
                     // Where only expiry separates attempts, a transaction's conflict key is
@@ -665,11 +670,11 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                 }
             }
             let cut = Bytes(payment.0[..at].to_vec());
-            refused(withdrawal.judge(cut), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.verify_attempt(cut), ErrorCode::SignerIntentMismatch);
         }
         let mut longer = payment.clone();
         longer.0.push(0);
-        refused(withdrawal.judge(longer), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(longer), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -689,7 +694,7 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
             Intent { amount: sats(PAID - 1), ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &utxos(), NONCE);
-            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
         }
         // The logged fee differs from the transaction's.
         let payment = withdrawal.payment(&approved, &utxos(), NONCE);
@@ -705,7 +710,7 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
         }
         // The fee is above the approved max fee.
         withdrawal.intent.max_fee = Amount::new(1);
-        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -737,7 +742,7 @@ fn a_non_canonical_destination_is_refused() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let other = withdrawal.intent.destination.as_str().to_uppercase().replace("0X", "0x");
         withdrawal.intent.destination = other.parse().unwrap();
-        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -746,7 +751,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &[utxo(2, 5_000_000)], OTHER_NONCE);
-        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
         // The UTXO's amount differs from the logged one, or the account's reservation doesn't cover
         // the payment and its fee.
         let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
@@ -756,7 +761,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
             let reserved = balance.reserved.get_mut(&id).unwrap();
             reserved.sums = native(network, PAID);
         }
-        refused(withdrawal.judge(honest), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(honest), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -773,7 +778,7 @@ fn a_payment_on_another_network_is_refused() {
         for other in others.filter(|other| !is_alike(other)) {
             let other_withdrawal = ApprovedWithdrawal::on(other);
             let payment = other_withdrawal.payment(&other_withdrawal.intent, &utxos(), NONCE);
-            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.verify_attempt(payment), ErrorCode::SignerIntentMismatch);
         }
     }
 }
@@ -787,7 +792,7 @@ fn an_address_not_derived_from_the_wallets_key_is_external() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let derived = DerivedAddress { path: CHANGE, account: None };
         withdrawal.active_wallet.addresses.insert(third_party(network), derived);
-        assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
+        assert!(withdrawal.verify_attempt(payment).is_ok(), "it still counts as a payment");
         let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
         if network.funds() == FundsModel::AccountWithNonce {
             let unsigned = withdrawal.payment(&nothing, &utxos(), NONCE);
@@ -811,11 +816,11 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
     withdrawal.key = key(Protocol::Dkls23Secp256k1);
     let client = AddressPath::deposit(1);
     let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    let own = withdrawal.judge(payment.clone()).unwrap();
+    let own = withdrawal.verify_attempt(payment.clone()).unwrap();
     let hash = own.sign[0].hash().unwrap();
     assert_eq!(own.sign[0].path, None);
     withdrawal.context().assemble(&[sign(hash)]).unwrap();
-    let clients = withdrawal.judge_internal_transfer(client, payment).unwrap();
+    let clients = withdrawal.verify_internal_transfer(client, payment).unwrap();
     assert_eq!(clients.sign[0].path, Some(client.into()));
     assert!(
         withdrawal.context().assemble(&[sign(hash)]).is_err(),
@@ -834,13 +839,13 @@ fn a_consolidation_returns_everything_to_the_wallet() {
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let consolidation = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     assert!(
-        withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, consolidation.clone()).is_ok()
+        withdrawal.verify_internal_transfer(AddressPath::OMNIBUS, consolidation.clone()).is_ok()
     );
     refused(
-        withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest),
+        withdrawal.verify_internal_transfer(AddressPath::OMNIBUS, honest),
         ErrorCode::SignerIntentMismatch,
     );
-    refused(withdrawal.judge(consolidation), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(consolidation), ErrorCode::SignerIntentMismatch);
 }
 
 /// If two attempts of one transfer don't conflict, both could confirm and pay twice.
@@ -849,7 +854,7 @@ fn an_attempt_that_does_not_conflict_with_a_signed_one_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        withdrawal.judge(first).unwrap();
+        withdrawal.verify_attempt(first).unwrap();
         withdrawal.sign();
         // A corrupt or forged log reserves other funds for the same transfer.
         let others = [utxo(2, 5_000_000)];
@@ -883,7 +888,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     for is_signed in [false, true] {
         let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
         let first = pay(&withdrawal, 1);
-        withdrawal.judge(first).unwrap();
+        withdrawal.verify_attempt(first).unwrap();
         assert_eq!(withdrawal.context().next_at(), Ok(Some(hours(1).plus_seconds(600))));
         if is_signed {
             withdrawal.sign();
@@ -900,8 +905,8 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let day = pay(&withdrawal, 24);
     let longer = pay(&withdrawal, 25);
-    withdrawal.judge(day).unwrap();
-    refused(withdrawal.judge(longer), ErrorCode::SignerIntentMismatch);
+    withdrawal.verify_attempt(day).unwrap();
+    refused(withdrawal.verify_attempt(longer), ErrorCode::SignerIntentMismatch);
 }
 
 /// On Solana and Tron, a failed transaction costs its fee without invalidating the next attempt.
@@ -933,7 +938,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
             [(total_cost, true), (Amount::new(total_cost.units() - 1), false)]
         {
             withdrawal.intent.max_fee = max_fee;
-            withdrawal.judge(first.clone()).unwrap();
+            withdrawal.verify_attempt(first.clone()).unwrap();
             withdrawal.sign();
             let attempt = withdrawal.attempt(second.clone());
             withdrawal.record(attempt);
@@ -951,7 +956,7 @@ fn a_cancellation_must_return_everything() {
     for network in Network::ALL.into_iter().filter(|network| !expires(network)) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        withdrawal.judge(payment.clone()).unwrap();
+        withdrawal.verify_attempt(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::for_network(network) {
             let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
             let key = |path| withdrawal.key_at(path);
@@ -990,7 +995,7 @@ fn a_cancellation_must_return_everything() {
 fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::BITCOIN_CASH);
     let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    withdrawal.judge(payment).unwrap();
+    withdrawal.verify_attempt(payment).unwrap();
     withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
     let tx_params =
@@ -1016,7 +1021,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let network = Network::ETHEREUM_DEV;
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    withdrawal.judge(payment).unwrap();
+    withdrawal.verify_attempt(payment).unwrap();
     let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
     let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 200, max_priority_fee: 3 };
     let unsigned =
@@ -1046,7 +1051,7 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let chain = bitcoin::Chain::for_network(network).unwrap();
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let first = withdrawal.spend(chain, &withdrawal.intent, &utxos());
-    withdrawal.judge(first.to_bytes()).unwrap();
+    withdrawal.verify_attempt(first.to_bytes()).unwrap();
     withdrawal.sign();
     let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
     let cpfp_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bump| {
@@ -1134,7 +1139,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
     for network in Network::ALL.into_iter().filter(has_accounts) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        let hash = withdrawal.judge(payment).unwrap().sign[0].hash().unwrap();
+        let hash = withdrawal.verify_attempt(payment).unwrap().sign[0].hash().unwrap();
         let honest = sign(hash);
         assert!(withdrawal.context().assemble(&[honest]).is_ok(), "{network}");
         let (r, s) = Signature::from_slice(&honest).unwrap().split_scalars();
@@ -1165,7 +1170,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
             .unwrap()
             .decode(&withdrawal.wallet_context(), &payment)
             .unwrap();
-        drop(withdrawal.judge(payment));
+        drop(withdrawal.verify_attempt(payment));
         let signed =
             withdrawal.context().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
         let signed = AttemptSigned { attempt: 1, raw: signed.raw, transaction: signed.id };
@@ -1199,12 +1204,12 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let first = output(0);
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
-    let judge = |utxos: &[Utxo]| {
+    let verify_attempt = |utxos: &[Utxo]| {
         check_change(&withdrawal.context(), 1, utxos).map_err(|refusal| refusal.code)
     };
-    assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
+    assert_eq!(verify_attempt(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(
-        judge(&[]),
+        verify_attempt(&[]),
         Err(ErrorCode::SignerIntentMismatch),
         "omitted change would be unspendable"
     );
@@ -1215,7 +1220,10 @@ fn only_what_the_signed_transaction_returns_is_change() {
         Utxo { path: AddressPath::deposit(1), ..change.clone() },
         Utxo { outpoint: another, ..change.clone() },
     ] {
-        assert_eq!(judge(&[change.clone(), invented]), Err(ErrorCode::SignerIntentMismatch));
+        assert_eq!(
+            verify_attempt(&[change.clone(), invented]),
+            Err(ErrorCode::SignerIntentMismatch)
+        );
     }
     let unsigned = check_change(&withdrawal.context(), 2, &[change]);
     assert_eq!(unsigned.unwrap_err().code, ErrorCode::SignerIntentMismatch);
@@ -1241,14 +1249,15 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
         Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
     let context = TransferContext { receiver, ..withdrawal.context() };
     let signed = context.attempts.signed.as_ref().unwrap();
-    let judge = |vout| check_arrival(&context, signed, vout).map_err(|refusal| refusal.code);
+    let verify_attempt =
+        |vout| check_arrival(&context, signed, vout).map_err(|refusal| refusal.code);
     assert_eq!(outputs.len(), 2);
     for (vout, output) in (0..).zip(&outputs) {
         let pays_receiver = output.value.to_sat() == PAID;
         let expected = if pays_receiver { Ok(()) } else { Err(ErrorCode::SignerIntentMismatch) };
-        assert_eq!(judge(vout), expected, "output {vout}");
+        assert_eq!(verify_attempt(vout), expected, "output {vout}");
     }
-    assert_eq!(judge(2), Err(ErrorCode::SignerIntentMismatch));
+    assert_eq!(verify_attempt(2), Err(ErrorCode::SignerIntentMismatch));
 }
 
 impl ApprovedWithdrawal {

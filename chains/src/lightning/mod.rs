@@ -60,13 +60,13 @@ impl ChainFamily for Lightning {
     fn payable(&self, network: Network, text: &str) -> Result<Payable, AddressError> {
         if let Some(invoice) = invoice::read(network, text) {
             let invoice::Invoice { payee, amount, request } = invoice?;
-            return Ok(Payable { to: payee, asks: Some((request, amount)) });
+            return Ok(Payable { to: payee, requested_payment: Some((request, amount)) });
         }
         if node(text).is_some() {
             let reason = "a node's id is no invoice: ask the payee for one with the amount to pay";
             return Err(AddressError::Invoice { reason: reason.to_owned() });
         }
-        Ok(Payable { to: on_chain(network, text)?, asks: None })
+        Ok(Payable { to: on_chain(network, text)?, requested_payment: None })
     }
 
     fn describe_payable(&self, _: Network) -> String {

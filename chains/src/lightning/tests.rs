@@ -87,7 +87,7 @@ fn an_invoice_names_payee_amount_and_expiry() {
     let text = new_invoice(Currency::Regtest, Some(1_500_001), 1);
     for shown in [text.clone(), format!("lightning:{text}"), text.to_uppercase()] {
         let payable = Lightning.payable(NETWORK, &shown).unwrap();
-        let (request, amount) = payable.asks.unwrap();
+        let (request, amount) = payable.requested_payment.unwrap();
         // Private key 1 yields the generator of secp256k1 (SEC 2, 2.4.1).
         let node = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
         assert_eq!((payable.to.as_str(), amount), (node, Amount::new(1_501)), "rounded up");
@@ -131,9 +131,9 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
         )
     };
     let honest = pay(&withdrawal, &text, 300);
-    assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
+    assert_eq!(withdrawal.verify_attempt(honest).unwrap().sign.len(), 1);
     let late = pay(&withdrawal, &text, VALID_S + 1);
-    refused(withdrawal.judge(late), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(late), ErrorCode::SignerIntentMismatch);
     // The same payment hash, but a different payee, amount or network.
     for other in [
         new_invoice(Currency::Regtest, Some(60_000_000), 2),
@@ -141,17 +141,17 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
         new_invoice(Currency::Bitcoin, Some(60_000_000), 1),
     ] {
         let order = pay(&withdrawal, &other, 300);
-        refused(withdrawal.judge(order), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(order), ErrorCode::SignerIntentMismatch);
     }
     // An approval to pay an invoice doesn't authorize opening a channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
     let opens =
         order(&withdrawal.wallet_context(), GateAction::Open { peer, amount, max_fee }, 300);
-    refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(opens), ErrorCode::SignerIntentMismatch);
     let mut without_invoice = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&without_invoice, &text, 300);
-    refused(without_invoice.judge(order), ErrorCode::SignerIntentMismatch);
+    refused(without_invoice.verify_attempt(order), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
     let mut withdrawal = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
     let at = |seconds| LightningTxParams { now: NOW.plus_seconds(seconds) };
     let first = plan::order(&withdrawal.intent, withdrawal.intent.max_fee, &at(0)).unwrap();
-    withdrawal.judge(first.unsigned.clone()).unwrap();
+    withdrawal.verify_attempt(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
         let stuck = StuckTransfer {
             attempts: withdrawal.attempts(),
@@ -240,6 +240,6 @@ fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
             (&decoded.payments[0].to, decoded.payments[0].amount),
             (&to, Amount::new(amount))
         );
-        withdrawal.judge(unsigned).unwrap();
+        withdrawal.verify_attempt(unsigned).unwrap();
     }
 }

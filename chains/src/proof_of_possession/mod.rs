@@ -39,8 +39,8 @@ pub enum ProofOfPossessionError {
     NoKey,
     /// The number of signatures is wrong. A multisig key needs one per cosigner, and other keys
     /// need one.
-    #[error("the proof has {actual} signatures; expected {wanted}")]
-    Count { wanted: usize, actual: usize },
+    #[error("the proof has {actual} signatures; expected {expected}")]
+    Count { expected: usize, actual: usize },
     /// The recorded public key is invalid for its protocol.
     #[error("the public key is not that of a {} key", protocol.name())]
     Key { protocol: Protocol },
@@ -107,7 +107,7 @@ pub fn verify_proof(
     let actual = signatures.len();
     if protocol.scheme() != KeyScheme::Multisig {
         let [signature] = signatures else {
-            return Err(ProofOfPossessionError::Count { wanted: 1, actual });
+            return Err(ProofOfPossessionError::Count { expected: 1, actual });
         };
         let is_valid = is_signed(active, epoch, &digest(message), signature);
         let is_valid = is_valid.ok_or(ProofOfPossessionError::Key { protocol })?;
@@ -115,9 +115,9 @@ pub fn verify_proof(
     }
     let cosigner_set =
         CosignerSet::from_key(active).map_err(|_| ProofOfPossessionError::Key { protocol })?;
-    let wanted = cosigner_set.descriptor.keys().len();
-    if wanted != actual {
-        return Err(ProofOfPossessionError::Count { wanted, actual });
+    let expected = cosigner_set.descriptor.keys().len();
+    if expected != actual {
+        return Err(ProofOfPossessionError::Count { expected, actual });
     }
     signatures.iter().enumerate().try_for_each(|(key_index, signature)| {
         verify_cosigner(&cosigner_set.descriptor, key_index, epoch, message, signature)

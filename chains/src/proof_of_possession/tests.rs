@@ -154,7 +154,7 @@ fn a_proof_of_possession_of_a_single_key_has_one_signature() {
     for wrong in [vec![], vec![signature.clone(), signature]] {
         assert!(matches!(
             verify_proof(&active, 1, &text, &wrong),
-            Err(ProofOfPossessionError::Count { wanted: 1, .. })
+            Err(ProofOfPossessionError::Count { expected: 1, .. })
         ));
     }
 }

@@ -32,7 +32,7 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol, reasons,
     wallet::ConflictKey,
 };
-use transaction::{Pays, Transaction};
+use transaction::{SolanaPayment, Transaction};
 
 /// The [`ChainFamily`] for Solana and its testnets.
 #[derive(Clone, Copy, Debug)]
@@ -98,8 +98,8 @@ impl ChainFamily for Solana {
         // token payment. Either may pay for a cancellation.
         let payers = match &transaction.pays {
             None => vec![omnibus_key, from],
-            Some(Pays { token: Some(_), .. }) => vec![omnibus_key],
-            Some(Pays { token: None, .. }) => vec![from],
+            Some(SolanaPayment { token: Some(_), .. }) => vec![omnibus_key],
+            Some(SolanaPayment { token: None, .. }) => vec![from],
         };
         // Any other address could be holding other clients' funds.
         if !payers.contains(&transaction.payer)
@@ -168,7 +168,7 @@ fn omnibus_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> 
 }
 
 /// Converts a decoded payment to a [`Payment`]. Fails if the policy doesn't list its token.
-fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, TransactionError> {
+fn payment(context: &WalletContext<'_>, pays: &SolanaPayment) -> Result<Payment, TransactionError> {
     let network = context.active_wallet.network;
     let asset = match &pays.token {
         None => network.native_asset(),

@@ -11,7 +11,7 @@
 
 use super::{
     Key, MIN_BALANCE, Solana, address, token,
-    transaction::{Mint, Pays, Transaction, cost},
+    transaction::{Mint, SolanaPayment, Transaction, cost},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, ed25519::key_at,
@@ -62,13 +62,13 @@ impl Planner for Solana {
         let keys = Keys::derive(&payer.key, from)?;
         let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, tx_params)?;
         let market_price = tx_params.unit_price;
-        let offer = Offer {
+        let fee_params = FeeParams {
             network: intent.network(),
             price: market_price,
             market_price,
             max_fee: intent.max_fee,
         };
-        let planned = pay(draft, intent, keys.from, &offer)?;
+        let planned = pay(draft, intent, keys.from, &fee_params)?;
         check_remainder(payer, request, planned.fee)?;
         Ok((planned, Spends::Balance { own_pays_fee }))
     }
@@ -90,13 +90,13 @@ impl Planner for Solana {
         let market_price = tx_params.unit_price;
         let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
         let price = market_price.max(highest.saturating_mul(2).min(max_price));
-        let offer =
-            Offer { network: intent.network(), price, market_price, max_fee: stuck.max_fee };
+        let fee_params =
+            FeeParams { network: intent.network(), price, market_price, max_fee: stuck.max_fee };
         let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, tx_params)?;
         if stuck.cancels()? {
-            planned(&offer.add_to(Transaction { units: NATIVE_UNITS, pays: None, ..draft })?)
+            planned(&fee_params.add_to(Transaction { units: NATIVE_UNITS, pays: None, ..draft })?)
         } else {
-            pay(draft, intent, keys.from, &offer)
+            pay(draft, intent, keys.from, &fee_params)
         }
     }
 
@@ -143,7 +143,7 @@ impl Keys {
             units: if token.is_some() { TOKEN_UNITS } else { NATIVE_UNITS },
             unit_price: 0,
             rent: tx_params.rent,
-            pays: Some(Pays { from: self.from, to: self.own, amount: 0, token }),
+            pays: Some(SolanaPayment { from: self.from, to: self.own, amount: 0, token }),
         })
     }
 }
@@ -159,7 +159,7 @@ fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
 }
 
 /// The priority fee that an attempt aims to pay. Prices are in micro-lamports per compute unit.
-struct Offer {
+struct FeeParams {
     network: Network,
     price: u64,
     market_price: u64,
@@ -167,7 +167,7 @@ struct Offer {
     max_fee: Amount,
 }
 
-impl Offer {
+impl FeeParams {
     /// Sets the transaction's price, lowered if necessary to fit the max fee. Fails if even the
     /// market price doesn't fit.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
@@ -185,15 +185,15 @@ fn pay(
     draft: Transaction,
     intent: &Intent,
     from: Key,
-    offer: &Offer,
+    fee_params: &FeeParams,
 ) -> Result<PlannedTx, PlanError> {
-    let offered = offer.add_to(draft)?;
+    let offered = fee_params.add_to(draft)?;
     let arrives = intent.amount_after_fee(offered.cost()?)?;
     let amount = u64::try_from(arrives.units()).map_err(|_| PlanError::out_of_range())?;
     let to = address::parse(intent.network(), intent.destination.as_str())
         .map_err(PlanError::invalid_destination)?;
     let token = offered.pays.as_ref().and_then(|pays| pays.token);
-    planned(&Transaction { pays: Some(Pays { from, to, amount, token }), ..offered })
+    planned(&Transaction { pays: Some(SolanaPayment { from, to, amount, token }), ..offered })
 }
 
 fn planned(transaction: &Transaction) -> Result<PlannedTx, PlanError> {

@@ -12,7 +12,7 @@ use super::{
     omnibus_key, program,
     signed::{opened_account_indices, split},
     token,
-    transaction::{Mint, Pays, Transaction},
+    transaction::{Mint, SolanaPayment, Transaction},
 };
 use crate::{
     ChainFamily, FAMILIES, Sender, WalletContext,
@@ -50,7 +50,7 @@ fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transactio
         rent: 897_840,
         pays: pays.map(|intent| {
             let to = address::parse(network, intent.destination.as_str()).unwrap();
-            Pays { from, to, amount: 0, token }
+            SolanaPayment { from, to, amount: 0, token }
         }),
     };
     let cost = transaction.cost().unwrap();
@@ -120,7 +120,7 @@ fn transactions_match_those_of_solanas_libraries() {
             let address = address::decode(&mint).unwrap();
             let token = program.map(|program| Mint { program, address, decimals: 6 });
             let to = address::decode(&payee).unwrap();
-            Pays { from: key(&pays.from), to, amount: pays.amount, token }
+            SolanaPayment { from: key(&pays.from), to, amount: pays.amount, token }
         });
         let transaction = Transaction {
             transfer,
@@ -177,7 +177,7 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     let attacker = [3; 32];
     let own = omnibus_key(withdrawal.wallet_context().sender()).unwrap();
     let unchanged = changed(&withdrawal, |_, _| {});
-    withdrawal.judge(unchanged).unwrap();
+    withdrawal.verify_attempt(unchanged).unwrap();
     let assign = Instruction {
         program: program::SYSTEM,
         accounts: vec![Account::write(own).signing()],
@@ -201,7 +201,7 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
         changed(&withdrawal, |_, calls| calls.push(calls[4].clone())),
     ];
     for (number, bytes) in cases.into_iter().enumerate() {
-        let result = withdrawal.judge(bytes);
+        let result = withdrawal.verify_attempt(bytes);
         assert!(result.is_err(), "case {number}");
         refused(result, ErrorCode::SignerIntentMismatch);
     }
@@ -216,7 +216,7 @@ fn a_versioned_message_is_refused() {
     let table = [&[1][..], &[5; 32], &[1, 0], &[0]].concat();
     for tables in [vec![0], table] {
         let versioned = Bytes([&[0x80][..], legacy.as_slice(), &tables].concat());
-        let refusal = withdrawal.judge(versioned).unwrap_err();
+        let refusal = withdrawal.verify_attempt(versioned).unwrap_err();
         assert!(refusal.reason.diagnostic().unwrap().contains("look-up table"), "{refusal}");
     }
 }
@@ -239,7 +239,10 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     // would exclude nothing.
     let vanishes = Transaction { rent: 0, ..first };
     for wrong in [other, vanishes] {
-        refused(withdrawal.judge(wrong.encode().unwrap().into()), ErrorCode::SignerIntentMismatch);
+        refused(
+            withdrawal.verify_attempt(wrong.encode().unwrap().into()),
+            ErrorCode::SignerIntentMismatch,
+        );
     }
 }
 
@@ -261,12 +264,12 @@ fn a_sweep_is_signed_by_the_deposit_and_omnibus_keys() {
         let other = if asset.is_native() { own } else { client };
         let wrong = Transaction { payer: other, ..honest.clone() };
         let checked =
-            withdrawal.judge_internal_transfer(CLIENT, honest.encode().unwrap().into()).unwrap();
+            withdrawal.verify_internal_transfer(CLIENT, honest.encode().unwrap().into()).unwrap();
         let mut paths: Vec<_> = checked.sign.iter().map(|payload| payload.path).collect();
         assert_eq!(honest.signers().unwrap()[0], honest.payer);
         paths.sort();
         assert_eq!(paths, [None, Some(CLIENT.into())]);
-        let result = withdrawal.judge_internal_transfer(CLIENT, wrong.encode().unwrap().into());
+        let result = withdrawal.verify_internal_transfer(CLIENT, wrong.encode().unwrap().into());
         refused(result, ErrorCode::SignerIntentMismatch);
     }
 }
@@ -279,7 +282,7 @@ fn a_token_must_match_the_policy() {
     (withdrawal.intent.asset, withdrawal.intent.max_fee) = (token, Amount::new(10_000_000));
     withdrawal.reserve_native(20_000_000);
     let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
-    withdrawal.judge(honest.encode().unwrap().into()).unwrap();
+    withdrawal.verify_attempt(honest.encode().unwrap().into()).unwrap();
     let right = honest.pays.as_ref().unwrap().token.unwrap();
     for wrong in [
         Mint { address: [5; 32], ..right },
@@ -289,7 +292,7 @@ fn a_token_must_match_the_policy() {
         let mut changed = honest.clone();
         changed.pays.as_mut().unwrap().token = Some(wrong);
         refused(
-            withdrawal.judge(changed.encode().unwrap().into()),
+            withdrawal.verify_attempt(changed.encode().unwrap().into()),
             ErrorCode::SignerIntentMismatch,
         );
     }

@@ -42,12 +42,12 @@ pub(super) struct Transaction {
     /// The lamports that fund the receipt. Never 0, and never recoverable.
     pub(super) rent: u64,
     /// `None` for a cancellation.
-    pub(super) pays: Option<Pays>,
+    pub(super) pays: Option<SolanaPayment>,
 }
 
 /// The payment that a transaction makes. `from` and `to` are owner addresses, not token accounts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Pays {
+pub(super) struct SolanaPayment {
     pub(super) from: Key,
     pub(super) to: Key,
     /// The amount, in base units.
@@ -106,8 +106,8 @@ impl Transaction {
             rent: u64::from_le_bytes(number(&TRANSFER, rent.data)?),
             pays: match payment {
                 [] => None,
-                [native] => Some(Pays::read_native(native)?),
-                [open, token] => Some(Pays::read_token(open, token)?),
+                [native] => Some(SolanaPayment::read_native(native)?),
+                [open, token] => Some(SolanaPayment::read_token(open, token)?),
                 _ => return None,
             },
         })
@@ -237,7 +237,7 @@ fn transfer(from: Key, to: Key, lamports: u64) -> Instruction {
     Instruction { program: SYSTEM, accounts, data }
 }
 
-impl Pays {
+impl SolanaPayment {
     fn read_native(native: &Call<'_>) -> Option<Self> {
         let [from, to] = native.accounts.as_slice() else { return None };
         let amount = u64::from_le_bytes(number(&TRANSFER, native.data)?);

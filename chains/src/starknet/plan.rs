@@ -63,7 +63,7 @@ impl Planner for Starknet {
         let used = estimate.gas()?;
         let gas = used.saturating_add(used.div_ceil(4));
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
-        let offer = Offer {
+        let fee_params = FeeParams {
             tx_params,
             gas: ACCOUNT_GAS.saturating_add(gas),
             // The ledger numbers payments from 0, but on chain nonce 0 is the account's deployment.
@@ -75,7 +75,7 @@ impl Planner for Starknet {
         };
         let sender =
             Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
-        let planned = offer.plan(sender, Some((&request.intent, &payer.tokens)))?;
+        let planned = fee_params.plan(sender, Some((&request.intent, &payer.tokens)))?;
         Ok((planned, Spends::AccountNonce(ledger_nonce)))
     }
 
@@ -94,7 +94,7 @@ impl Planner for Starknet {
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
         let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
         let nonce = earlier.first().map(|transaction| transaction.nonce);
-        let offer = Offer {
+        let fee_params = FeeParams {
             tx_params,
             gas,
             nonce: nonce.ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))?,
@@ -102,7 +102,7 @@ impl Planner for Starknet {
             max_fee: stuck.max_fee,
         };
         let pays = !stuck.cancels()?;
-        offer.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
+        fee_params.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
     }
 
     fn is_underpriced(
@@ -136,7 +136,7 @@ fn min_replacement_price(price: u128) -> u128 {
 }
 
 /// The inputs from which one transaction's resource bounds are computed.
-struct Offer<'a> {
+struct FeeParams<'a> {
     tx_params: &'a StarknetTxParams,
     /// The maximum amount of L2 gas.
     gas: u64,
@@ -147,7 +147,7 @@ struct Offer<'a> {
     max_fee: Amount,
 }
 
-impl Offer<'_> {
+impl FeeParams<'_> {
     /// Computes the resource bounds at [`OFFER_PERCENT`] of the latest prices, raised to what a
     /// replacement needs and capped by the max fee.
     ///

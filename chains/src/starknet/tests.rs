@@ -143,7 +143,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
     let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), 0);
-    refused(withdrawal.judge(first), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(first), ErrorCode::SignerIntentMismatch);
 }
 
 /// The rejected vectors include a second call and an account upgrade.
@@ -154,7 +154,7 @@ fn only_plain_payments_are_accepted() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     withdrawal.admit("usdc", &format!("erc20:{usdc}"));
     for Vector { name, unsigned, .. } in others {
-        let refusal = withdrawal.judge(unsigned).unwrap_err();
+        let refusal = withdrawal.verify_attempt(unsigned).unwrap_err();
         assert!(
             refusal.reason.diagnostic().unwrap().contains("expected one call"),
             "{name}: {refusal}"
@@ -171,23 +171,23 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let native = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
     withdrawal.intent.asset = asset;
     let honest = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
-    assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
+    assert_eq!(withdrawal.verify_attempt(honest.clone()).unwrap().sign.len(), 1);
     let wrong = Intent { asset: other, ..withdrawal.intent.clone() };
     let wrong = unsigned(&withdrawal.wallet_context(), Some(&wrong), NONCE);
     for wrong in [wrong, native] {
-        refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.verify_attempt(wrong), ErrorCode::SignerIntentMismatch);
     }
     // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
     let of_client = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
     let sweep = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
-    let checked = withdrawal.judge_internal_transfer(CLIENT, sweep.clone()).unwrap();
+    let checked = withdrawal.verify_internal_transfer(CLIENT, sweep.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
-    refused(withdrawal.judge(sweep), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(sweep), ErrorCode::SignerIntentMismatch);
     withdrawal.tokens = Tokens::default();
     refused(
-        withdrawal.judge(unsigned_without_policy(&usdc, &payee)),
+        withdrawal.verify_attempt(unsigned_without_policy(&usdc, &payee)),
         ErrorCode::SignerIntentMismatch,
     );
     for (id, is_allowed) in [
@@ -214,7 +214,7 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
 fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
-    withdrawal.judge(first).unwrap();
+    withdrawal.verify_attempt(first).unwrap();
     let tx_params = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, max_fee| {
         let stuck = StuckTransfer {

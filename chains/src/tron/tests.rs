@@ -123,7 +123,7 @@ fn only_plain_payments_are_accepted() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     withdrawal.admit("usdt", &format!("trc20:{usdt}"));
     for Vector { name, unsigned, .. } in others {
-        let refusal = withdrawal.judge(unsigned).unwrap_err();
+        let refusal = withdrawal.verify_attempt(unsigned).unwrap_err();
         assert!(
             refusal.reason.diagnostic().unwrap().contains("expected a payment"),
             "{name}: {refusal}"
@@ -139,21 +139,21 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let other = withdrawal.admit("usdd", &format!("trc20:{payee}"));
     withdrawal.intent.asset = asset;
     let honest = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
-    assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
+    assert_eq!(withdrawal.verify_attempt(honest.clone()).unwrap().sign.len(), 1);
     let wrong = unsigned(
         &withdrawal.wallet_context(),
         &Intent { asset: other, ..withdrawal.intent.clone() },
     );
-    refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(wrong), ErrorCode::SignerIntentMismatch);
     // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
     let sweep = unsigned(
         &WalletContext { from: CLIENT, ..withdrawal.wallet_context() },
         &withdrawal.intent,
     );
-    let checked = withdrawal.judge_internal_transfer(CLIENT, sweep.clone()).unwrap();
+    let checked = withdrawal.verify_internal_transfer(CLIENT, sweep.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
-    refused(withdrawal.judge(sweep), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(sweep), ErrorCode::SignerIntentMismatch);
 }
 
 /// Tron has no nonces, and two clients may withdraw the same amount to the same address in the same
@@ -167,7 +167,7 @@ fn no_two_transfers_have_the_same_transaction() {
         &withdrawal.intent,
     );
     assert_ne!(other_transaction, unsigned(&withdrawal.wallet_context(), &withdrawal.intent));
-    refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.verify_attempt(other_transaction), ErrorCode::SignerIntentMismatch);
 }
 
 /// Without nonces, two attempts could both confirm unless the first has provably expired.
@@ -175,7 +175,7 @@ fn no_two_transfers_have_the_same_transaction() {
 fn a_retry_requires_a_finalized_block_after_the_last_expiry() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let first = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
-    withdrawal.judge(first).unwrap();
+    withdrawal.verify_attempt(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
         let tx_params = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };

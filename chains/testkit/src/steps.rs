@@ -21,7 +21,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::{abstentions, spends, withdrawal_intent},
     commands::block,
-    ledger::standing_policy,
+    ledger::active_policy,
     names::{ANN, BEN, INITIATOR, LOG, any_failure, key_of, label, public, sign},
 };
 use uuid::Uuid;
@@ -107,7 +107,7 @@ impl Steps for TestLedger {
     }
 
     fn next_policy(&self) -> Policy {
-        let policy = standing_policy(self);
+        let policy = active_policy(self);
         Policy { version: policy.version + 1, ..policy }
     }
 

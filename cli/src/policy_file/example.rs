@@ -10,7 +10,7 @@ use strongroom_domain::{
     call::{Call, Function},
     policy::{
         AllowlistDates, CENTS, Groups, Label, Policy, PolicyContext, PolicyDecision, PolicyInput,
-        Quorums, Requirement, TimeSpan, parse_amount, places,
+        Quorums, Requirement, TimeSpan, decimal_places, parse_amount,
     },
     price::{Prices, Quote},
     reason::ReasonRenderer,
@@ -212,7 +212,7 @@ impl Example {
             BTreeMap::from([(intent.destination.clone(), listed)]),
         )]);
         let prices = self.prices(policy, &ago)?;
-        let usage = self.usage(&intent, &ago, places(&policy.tokens, self.asset)?)?;
+        let usage = self.usage(&intent, &ago, decimal_places(&policy.tokens, self.asset)?)?;
         let input = PolicyInput {
             intent: &intent,
             initiator: self.initiator(),
@@ -263,7 +263,7 @@ impl Example {
             wallet: self.wallet.unwrap_or(WalletId(Uuid::nil())),
             network,
             asset: self.asset,
-            amount: parse_amount(&self.amount, places(&policy.tokens, self.asset)?)?,
+            amount: parse_amount(&self.amount, decimal_places(&policy.tokens, self.asset)?)?,
             subtract_fee: false,
             destination,
             request: None,

@@ -35,7 +35,7 @@ pub(super) struct NewShares {
 
 impl Ceremonies {
     /// Does the next step of a ceremony that generates a key.
-    pub(super) async fn make_key(&self, key: KeyId, step: Step) -> Result<Next, StepError> {
+    pub(super) async fn generate_key(&self, key: KeyId, step: Step) -> Result<Next, StepError> {
         let (result, signers) = match step {
             Step::Over => return Ok(Next::Done),
             Step::Alone(signer) => (self.run_alone(key, signer).await, vec![signer]),

@@ -73,7 +73,7 @@ impl Job for Ceremonies {
         if let Some(change) = change(&state) {
             return self.change_shares(*key, change, tries).await;
         }
-        self.make_key(*key, step(&state)).await
+        self.generate_key(*key, step(&state)).await
     }
 }
 

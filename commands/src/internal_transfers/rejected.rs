@@ -26,7 +26,7 @@ impl Rejected {
     }
 
     /// Forgets the rejections that are an hour old.
-    pub(super) fn forget(&mut self, now: Timestamp) {
+    pub(super) fn prune(&mut self, now: Timestamp) {
         self.0.retain(|_, addresses| {
             addresses.retain(|_, rejection| now < rejection.until);
             !addresses.is_empty()

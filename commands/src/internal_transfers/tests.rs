@@ -326,7 +326,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let cause = reasons::token_transfer_rejected(token, "frozen");
     assert_eq!(wait.reason, reasons::token_transfers_would_fail(20, &cause));
     assert!(wait.alert.is_some());
-    rejected.forget(after(start, RETRY_INTERVAL));
+    rejected.prune(after(start, RETRY_INTERVAL));
     assert_eq!(rejected.explain(Next::Continue, start), Next::Continue);
 }
 

@@ -154,7 +154,7 @@ impl Transfers {
         let caller =
             self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OMNIBUS))?;
         let node = self.node(intent.network)?;
-        let taken = node.tokens_taken(&caller, transaction, block, &tokens).await?;
+        let taken = node.tokens_spent(&caller, transaction, block, &tokens).await?;
         let mut approved = AssetAmounts::from([(intent.asset, intent.amount)]);
         approved.remove(&intent.network.native_asset());
         let Some(taken) = taken.filter(|taken| *taken != approved) else { return Ok(None) };

@@ -22,7 +22,7 @@ use strongroom_rpc::{
 };
 use tokio::time::Instant;
 
-/// A transaction that waits for this many blocks is replaced, even before [`super::Settings::stuck_after`] is over.
+/// A transaction that waits for this many blocks is replaced, even before [`super::TransferSettings::stuck_after`] is over.
 const STUCK_AFTER_BLOCKS: u64 = 3;
 
 /// How many transactions are looked up at the same time at a network's node.

@@ -13,7 +13,7 @@ pub use event::*;
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Reason,
-    Refusal, Timestamp, TransferId, WalletId, aggregate::EventMisfit, freeze::check_reason,
+    Refusal, Timestamp, TransferId, WalletId, aggregate::EventMismatch, freeze::check_reason,
     reason::AssetAmount, reasons,
 };
 use serde::{Deserialize, Serialize};
@@ -329,11 +329,11 @@ impl ActiveAccount {
 
     /// Applies an event. Fails if it is impossible in this state, which means that the log is
     /// corrupt.
-    fn evolve(&mut self, event: &AccountEvent) -> Result<(), EventMisfit> {
+    fn evolve(&mut self, event: &AccountEvent) -> Result<(), EventMismatch> {
         let restrictions = self.restrictions.get_or_insert_default();
         let mut entries: &[JournalEntry] = &[];
         match event {
-            AccountEvent::Opened(_) => return Err(EventMisfit),
+            AccountEvent::Opened(_) => return Err(EventMismatch),
             AccountEvent::Restricted(restricted) => {
                 restrictions.only_to = Some(restricted.only_to.clone());
             }
@@ -354,19 +354,19 @@ impl ActiveAccount {
         for entry in entries {
             match entry.debit {
                 LedgerAccount::Client(_) => {
-                    self.total = self.total.checked_sub(entry.amount).ok_or(EventMisfit)?;
+                    self.total = self.total.checked_sub(entry.amount).ok_or(EventMismatch)?;
                 }
                 LedgerAccount::Overdraft(_) => {
-                    *overdraft = overdraft.checked_add(entry.amount).ok_or(EventMisfit)?;
+                    *overdraft = overdraft.checked_add(entry.amount).ok_or(EventMismatch)?;
                 }
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
             match entry.credit {
                 LedgerAccount::Client(_) => {
-                    self.total = self.total.checked_add(entry.amount).ok_or(EventMisfit)?;
+                    self.total = self.total.checked_add(entry.amount).ok_or(EventMismatch)?;
                 }
                 LedgerAccount::Overdraft(_) => {
-                    *overdraft = overdraft.checked_sub(entry.amount).ok_or(EventMisfit)?;
+                    *overdraft = overdraft.checked_sub(entry.amount).ok_or(EventMismatch)?;
                 }
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
@@ -378,18 +378,18 @@ impl ActiveAccount {
 
 impl Restrictions {
     /// Fails if the transfer already has a hold, or on overflow.
-    fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Result<(), EventMisfit> {
-        self.locked = self.locked.checked_add(amount).ok_or(EventMisfit)?;
+    fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Result<(), EventMismatch> {
+        self.locked = self.locked.checked_add(amount).ok_or(EventMismatch)?;
         if self.holds.insert(transfer, amount).is_some() {
-            return Err(EventMisfit);
+            return Err(EventMismatch);
         }
         Ok(())
     }
 
     /// Fails if the transfer has no hold.
-    fn remove_hold(&mut self, transfer: TransferId) -> Result<(), EventMisfit> {
-        let hold = self.holds.remove(&transfer).ok_or(EventMisfit)?;
-        self.locked = self.locked.checked_sub(hold).ok_or(EventMisfit)?;
+    fn remove_hold(&mut self, transfer: TransferId) -> Result<(), EventMismatch> {
+        let hold = self.holds.remove(&transfer).ok_or(EventMismatch)?;
+        self.locked = self.locked.checked_sub(hold).ok_or(EventMismatch)?;
         Ok(())
     }
 }

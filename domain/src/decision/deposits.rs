@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
-pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
+pub(super) fn record_seen(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.origin == DepositOrigin::Discrepancy {
         return ErrorCode::DepositState.refuse(reasons::discrepancy_credit_requires_quorum());
     }

@@ -13,7 +13,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// Returns the accounts that have a hold for a transfer. A batch has none, because each member keeps its own.
-fn holders(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
+fn accounts_with_holds(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
     if state.transfer(intent.transfer).is_batch() { BTreeSet::new() } else { intent.payers() }
 }
 
@@ -30,7 +30,7 @@ pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> Deci
 pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
     let void =
         |id| state.decide_account(id, account::Command::VoidHold { transfer: intent.transfer });
-    holders(state, intent).into_iter().map(void).collect()
+    accounts_with_holds(state, intent).into_iter().map(void).collect()
 }
 
 /// Raises the hold that covers the network fee. `sums` holds the transfer's new totals, not the
@@ -80,7 +80,7 @@ pub(super) fn post(
             .unwrap_or_default();
         state.decide_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
     };
-    holders(state, &request.intent).into_iter().map(post).collect()
+    accounts_with_holds(state, &request.intent).into_iter().map(post).collect()
 }
 
 /// Reverses a payment that a reorg reverted, and puts the refunded amounts back on hold.
@@ -91,5 +91,5 @@ pub(super) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionRes
         let charge = split(request, id, hold, payment.confirmed.paid, payment.confirmed.fee);
         state.decide_account(id, account::Command::Restore(charge))
     };
-    holders(state, &request.intent).into_iter().map(restore).collect()
+    accounts_with_holds(state, &request.intent).into_iter().map(restore).collect()
 }

@@ -162,13 +162,13 @@ fn check_destination(
     requested: &InternalRequested,
     limits: &InternalTransferLimits,
 ) -> Result<(), Refusal> {
-    let collecting_wallet = if is_rebalance(requested) {
+    let sweeping_wallet = if is_rebalance(requested) {
         max_balance::check_excess(state, requested)?;
         requested.internal.to
     } else {
         limits.to
     };
-    match gas_top_up_path(state, requested, collecting_wallet)? {
+    match gas_top_up_path(state, requested, sweeping_wallet)? {
         Some(address) => check_gas(state, wallet, &requested.intent, address, limits),
         None => check_economical(state, &requested.intent),
     }
@@ -201,20 +201,20 @@ pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
 /// Validates an internal transfer's destination, and returns its path if the transfer is a gas
 /// top-up: native asset sent to a deposit address to pay for sweeping a token.
 ///
-/// Returns `None` if the transfer pools funds in `collecting_wallet`, and refuses any other
+/// Returns `None` if the transfer pools funds in `sweeping_wallet`, and refuses any other
 /// destination. Ownership of the address is taken from the log here, and signers verify it by
 /// deriving the address again.
 fn gas_top_up_path(
     state: &State,
     requested: &InternalRequested,
-    collecting_wallet: WalletId,
+    sweeping_wallet: WalletId,
 ) -> Result<Option<AddressPath>, Refusal> {
     let InternalRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
     let refuse_destination =
         || refuse(reasons::internal_transfer_destination_invalid(&intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return refuse_destination() };
-    let is_collected = *to == collecting_wallet;
+    let is_collected = *to == sweeping_wallet;
     let stays = *to == intent.wallet;
     let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
         (is_collected && is_own(intent.network(), path), None)

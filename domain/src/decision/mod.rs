@@ -251,7 +251,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::LoseSigner { signer, reason } => {
             state.decide_signer(signer, signer::Command::Lose { reason })
         }
-        C::SeeDeposit { deposit, seen } => deposits::see(state, deposit, seen),
+        C::SeeDeposit { deposit, seen } => deposits::record_seen(state, deposit, seen),
         C::CreditDeposit { deposit, confirmations } => {
             deposits::credit(state, deposit, confirmations)
         }

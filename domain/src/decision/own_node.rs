@@ -174,7 +174,7 @@ fn check_inflow(
 }
 
 /// Checks a withdrawal that refills our node, or that spends from the account that covers it.
-pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusal> {
+pub(super) fn check_withdrawal(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let policy = state.policy()?;
     let networks_with_node = policy.gas_station.iter().filter(|(network, gas_station)| {
         gas_station.node.is_some() && network.native_asset() == intent.asset

@@ -167,17 +167,23 @@ pub(super) fn void(state: &State, id: ProposalId, reason: &Reason) -> DecisionRe
 fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     let governance = state.governance.in_force()?;
     let users = votes.opened.quorums.users();
-    let able = users.into_iter().filter(|user| governance.can_approve(*user)).collect();
-    Ok(Approvers { able, lapsed: lapsed(governance, votes), required: required(state, votes) })
+    let eligible_approvers =
+        users.into_iter().filter(|user| governance.can_approve(*user)).collect();
+    Ok(Approvers {
+        eligible_approvers,
+        invalidated: invalidated(governance, votes),
+        required: required(state, votes),
+    })
 }
 
 /// Returns the users whose votes no longer count, because they have lost the approver role or the
 /// key that they signed with.
-fn lapsed(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
+fn invalidated(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
     let approved = votes.approvals.values().map(|vote| (vote.approver, &vote.key));
     let rejections = votes.rejections.values().map(|vote| (vote.approver, &vote.key));
-    let lapsed = approved.chain(rejections).filter(|(user, key)| !governance.counts(*user, key));
-    lapsed.map(|(user, _)| user).collect()
+    let invalidated =
+        approved.chain(rejections).filter(|(user, key)| !governance.counts(*user, key));
+    invalidated.map(|(user, _)| user).collect()
 }
 
 /// Checks that `user` is eligible to vote on the proposal at `now`. They may still lack an approval
@@ -196,7 +202,7 @@ pub fn can_vote(
     let Proposal::Open(votes) = proposal else { return proposal.not_open() };
     let governance = state.governance.in_force()?;
     check_auto_approver(governance, &votes.opened.subject, user)?;
-    votes.check_approver(user, lapsed(governance, votes).contains(&user), now)?;
+    votes.check_approver(user, invalidated(governance, votes).contains(&user), now)?;
     governance.may(user, &[Role::Approver])?;
     check_current(governance, &votes.opened)
 }

@@ -83,7 +83,7 @@ pub(super) fn record_request(
     cancellation::check_wallet(state, intent)?;
     check_paying_wallet(state, &governance.policy, intent)?;
     check_payment_request(state, intent, now)?;
-    own_node::check_payment(state, intent)?;
+    own_node::check_withdrawal(state, intent)?;
     if intent.max_fee.is_zero() {
         return ErrorCode::MaxFee.refuse(reasons::max_fee_zero());
     }

@@ -109,13 +109,13 @@ pub(super) fn check_participants<'a>(
 pub(super) fn check_witnesses(
     governance: &ActiveGovernance,
     plan: &CeremonyPlan,
-    outside_cosigners: usize,
+    external_cosigners: usize,
 ) -> Result<(), Refusal> {
     let signers = plan.participants.iter().copied().collect();
     let participants = ParticipantCounts::new(
         governance,
         plan.threshold,
-        outside_cosigners,
+        external_cosigners,
         &signers,
         &BTreeSet::new(),
     );

@@ -149,7 +149,7 @@ impl ActiveGovernance {
         let refuse = |reason: Reason| ErrorCode::UserChange.refuse(reason);
         match change {
             UserChange::Enroll(user) => {
-                if self.knows(user.id) {
+                if self.has_id(user.id) {
                     return refuse(reasons::user_already_enrolled(user.id));
                 }
                 self.users.insert(user.id, user.clone());
@@ -186,7 +186,7 @@ impl ActiveGovernance {
                 user.invitation = Some(*invitation);
             }
             UserChange::EnrollServiceAccount(service_account) => {
-                if self.knows(service_account.id) {
+                if self.has_id(service_account.id) {
                     return refuse(reasons::user_already_enrolled(service_account.id));
                 }
                 self.service_accounts.insert(service_account.id, service_account.clone());
@@ -246,7 +246,7 @@ impl ActiveGovernance {
     }
 
     /// Whether `id` belongs to a user or a service account. They share one ID space.
-    fn knows(&self, id: UserId) -> bool {
+    fn has_id(&self, id: UserId) -> bool {
         self.users.contains_key(&id) || self.service_accounts.contains_key(&id)
     }
 

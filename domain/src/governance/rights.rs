@@ -118,12 +118,13 @@ impl ActiveGovernance {
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
-            self.check_satisfiable(true, requirements, &groups)
-                .map_err(|cause| unmeetable(reasons::rule_quorum_unreachable(&rule.id, cause)))?;
+            self.check_satisfiable(true, requirements, &groups).map_err(|cause| {
+                unsatisfiable(reasons::rule_quorum_unreachable(&rule.id, cause))
+            })?;
         }
         if !self.policy.book_transfers.is_empty() {
             self.check_satisfiable(false, &self.policy.book_transfers, &groups)
-                .map_err(|cause| unmeetable(reasons::book_transfer_quorum_invalid(cause)))?;
+                .map_err(|cause| unsatisfiable(reasons::book_transfer_quorum_invalid(cause)))?;
         }
         self.check_auto_approvers(&groups)
     }
@@ -193,8 +194,9 @@ impl ActiveGovernance {
         }
         let groups = self.groups_without_auto_approvers();
         for (name, list) in quorums.lists() {
-            self.check_satisfiable(false, list, &groups)
-                .map_err(|cause| unmeetable(reasons::governance_quorum_unreachable(name, cause)))?;
+            self.check_satisfiable(false, list, &groups).map_err(|cause| {
+                unsatisfiable(reasons::governance_quorum_unreachable(name, cause))
+            })?;
         }
         let approvals = Quorums::resolve(&quorums.policy, &groups).approvals();
         let of_rules = self.policy.required().map(|(_, requirements)| requirements);
@@ -241,6 +243,6 @@ impl ActiveGovernance {
     }
 }
 
-fn unmeetable(reason: Reason) -> Refusal {
+fn unsatisfiable(reason: Reason) -> Refusal {
     Refusal::new(ErrorCode::QuorumUnmeetable, reason)
 }

@@ -15,7 +15,7 @@ use super::{
     keygen::publish_round,
 };
 use crate::{
-    Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMisfit,
+    Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMismatch,
     reasons,
 };
 use serde::{Deserialize, Serialize};
@@ -240,7 +240,7 @@ impl ActiveKey {
 
     /// Applies an event about share changes or backups, which are valid for quarantined keys too.
     /// Fails if the event does not fit the state, which means that the log is corrupt.
-    pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Result<(), EventMisfit> {
+    pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Result<(), EventMismatch> {
         use KeyEvent as E;
         match (&mut self.change, event) {
             (_, E::BackedUp(backed_up)) => {
@@ -273,13 +273,13 @@ impl ActiveKey {
             (Some(change), E::ChangeFailed(failed)) if change.epoch == failed.epoch => {
                 self.change = None;
             }
-            (_, _) => return Err(EventMisfit),
+            (_, _) => return Err(EventMismatch),
         }
         Ok(())
     }
 
-    fn begin_change(&mut self, requested: &ChangeRequested) -> Result<(), EventMisfit> {
-        let participants = requested.change.participants_after(self).map_err(|_| EventMisfit)?;
+    fn begin_change(&mut self, requested: &ChangeRequested) -> Result<(), EventMismatch> {
+        let participants = requested.change.participants_after(self).map_err(|_| EventMismatch)?;
         self.epochs_asked = requested.epoch;
         self.change = Some(ShareChange {
             request: requested.change.clone(),
@@ -295,8 +295,8 @@ impl ActiveKey {
     }
 
     /// Switches to the new epoch's shares. Fails if the event does not match the pending change.
-    fn advance(&mut self, advanced: &EpochAdvanced) -> Result<(), EventMisfit> {
-        let change = self.change.take().ok_or(EventMisfit)?;
+    fn advance(&mut self, advanced: &EpochAdvanced) -> Result<(), EventMismatch> {
+        let change = self.change.take().ok_or(EventMismatch)?;
         let before = std::mem::replace(&mut self.participants, advanced.participants.clone());
         self.former.insert(self.epoch, before);
         self.epoch = advanced.epoch;
@@ -304,7 +304,7 @@ impl ActiveKey {
         if change.epoch == advanced.epoch && change.participants == advanced.participants {
             Ok(())
         } else {
-            Err(EventMisfit)
+            Err(EventMismatch)
         }
     }
 }

@@ -34,7 +34,7 @@ pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use label::{Label, LabelError, is_hidden};
 pub use lint::{FindingKind, LintFinding, lint, lint_observers};
 pub use offline_sessions::OfflineSessionLimits;
-pub use quantity::{CENTS, QuantityError, format_amount, parse_amount, places};
+pub use quantity::{CENTS, QuantityError, decimal_places, format_amount, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;

@@ -68,7 +68,7 @@ impl VelocityLimit {
         if let Ok(asset) = unit.parse::<Asset>() {
             return Ok(Self::Amount {
                 asset,
-                units: parse_amount(number, places(&policy.tokens, asset)?)?,
+                units: parse_amount(number, decimal_places(&policy.tokens, asset)?)?,
             });
         }
         // Ids can't contain `/`, which keeps a mistyped asset from being taken for a currency.
@@ -125,7 +125,7 @@ pub(super) fn read_asset_amount(
 /// # Errors
 ///
 /// [`QuantityError::Token`] if the asset is a token that `tokens` doesn't define.
-pub fn places(tokens: &Tokens, asset: Asset) -> Result<u8, QuantityError> {
+pub fn decimal_places(tokens: &Tokens, asset: Asset) -> Result<u8, QuantityError> {
     tokens.decimals(asset).ok_or(QuantityError::Token(asset))
 }
 

@@ -64,7 +64,7 @@ pub struct Votes {
     pub opened: Opened,
     /// The time of the entry that reached the quorum. `None` while the proposal is open.
     pub approved_at: Option<Timestamp>,
-    /// The approvals, by approver. They may include lapsed votes; see [`Approvers::lapsed`].
+    /// The approvals, by approver. They may include lapsed votes; see [`Approvers::invalidated`].
     pub approvals: BTreeMap<UserId, Approved>,
     /// The rejections, by approver. A user is never in both maps.
     pub rejections: BTreeMap<UserId, RejectionRecorded>,
@@ -75,10 +75,10 @@ pub struct Votes {
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Approvers {
     /// The members of the proposal's quorums who are still approvers and have an approval key.
-    pub able: BTreeSet<UserId>,
+    pub eligible_approvers: BTreeSet<UserId>,
     /// Users whose votes no longer count, because they lost their role or the key that they signed
     /// with. They may vote again.
-    pub lapsed: BTreeSet<UserId>,
+    pub invalidated: BTreeSet<UserId>,
     /// For a transfer or book transfer, the quorums that the current policy requires. Signers
     /// enforce these in addition to the proposal's own quorums.
     pub required: Option<Quorums>,
@@ -198,16 +198,16 @@ impl Votes {
     fn can_be_approved_without(&self, absent: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let can_approve = |user: &UserId| {
             let has_rejected =
-                self.rejections.contains_key(user) && !approvers.lapsed.contains(user);
+                self.rejections.contains_key(user) && !approvers.invalidated.contains(user);
             *user != self.opened.initiator && !absent.contains(user) && !has_rejected
         };
-        let possible = approvers.able.iter().copied().filter(can_approve).collect();
+        let possible = approvers.eligible_approvers.iter().copied().filter(can_approve).collect();
         self.is_met_by(&possible, approvers)
     }
 
     /// Returns the users whose approvals haven't lapsed.
     fn approved_by(&self, approvers: &Approvers) -> BTreeSet<UserId> {
-        let counts = |user: &UserId| !approvers.lapsed.contains(user);
+        let counts = |user: &UserId| !approvers.invalidated.contains(user);
         self.approvals.keys().copied().filter(counts).collect()
     }
 
@@ -253,7 +253,7 @@ impl Votes {
     ) -> Result<Vec<ProposalEvent>, Refusal> {
         let is_bulk = vote.is_bulk();
         let (SignedVote { vote, approver, key, evidence }, auto_approver) = vote.into_parts();
-        self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
+        self.check_approver(approver, approvers.invalidated.contains(&approver), now)?;
         let mut events = Vec::new();
         match vote {
             Vote::Approve => {

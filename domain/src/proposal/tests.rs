@@ -124,7 +124,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
 
 /// Makes every member of the quorum's groups eligible to vote.
 fn all_eligible(opened: &Opened) -> Approvers {
-    Approvers { able: opened.quorums.users(), ..Approvers::default() }
+    Approvers { eligible_approvers: opened.quorums.users(), ..Approvers::default() }
 }
 
 fn vote(opened: &Opened, n: u128, vote: Vote) -> Command {

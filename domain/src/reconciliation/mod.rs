@@ -306,7 +306,7 @@ impl Reconciliation {
             self.about.remove(&about);
         }
         self.resolved.insert(id);
-        self.attestations.forget(AttestedFact::Discrepancy(id));
+        self.attestations.prune(AttestedFact::Discrepancy(id));
         Some(closed)
     }
 }

@@ -21,7 +21,7 @@ pub struct EpochClaims {
 impl EpochClaims {
     /// Processes the next entry. `state` must consistently be the state either before or after each
     /// entry.
-    pub fn note(&mut self, state: &State, recorded: &RecordedEntry) {
+    pub fn track(&mut self, state: &State, recorded: &RecordedEntry) {
         // Only the log's size and root are needed, so completed subtrees aren't kept.
         self.log.push(recorded.head.leaf, |_level, _index, _hash| ());
         for (_, event) in &recorded.events {

@@ -25,7 +25,7 @@ use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
     Position, ProposalId, Reason, Refusal, Timestamp, Tokens, UserId, WalletId,
     account::ActiveAccount,
-    aggregate::EventMisfit,
+    aggregate::EventMismatch,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
     reasons,
@@ -252,9 +252,9 @@ impl Reserve {
         &mut self,
         block: &BlockRef,
         on_chain: &BTreeMap<Asset, OnChain>,
-    ) -> Result<(), EventMisfit> {
+    ) -> Result<(), EventMismatch> {
         for held in &mut self.assets {
-            let OnChain { chain, missing } = *on_chain.get(&held.asset).ok_or(EventMisfit)?;
+            let OnChain { chain, missing } = *on_chain.get(&held.asset).ok_or(EventMismatch)?;
             held.chain = chain;
             held.missing = missing;
         }

@@ -42,7 +42,7 @@ pub struct BatchWithdrawal {
 }
 
 impl BatchRole {
-    pub(super) const fn is_alone(&self) -> bool {
+    pub(super) const fn is_unbatched(&self) -> bool {
         matches!(self, Self::Alone)
     }
 }

@@ -9,7 +9,7 @@ use super::{
     AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{ErrorCode, Refusal, aggregate::EventMisfit, reasons};
+use crate::{ErrorCode, Refusal, aggregate::EventMismatch, reasons};
 use serde::{Deserialize, Serialize};
 
 /// An attempt that was replaced before the log recorded it as signed.
@@ -25,17 +25,17 @@ pub struct SupersededAttempt {
 
 impl Attempts {
     /// Applies [`AttemptFound`]. Fails if the event doesn't fit, which means the log is corrupt.
-    pub(super) fn record_found(&mut self, found: &AttemptFound) -> Result<(), EventMisfit> {
+    pub(super) fn record_found(&mut self, found: &AttemptFound) -> Result<(), EventMismatch> {
         let AttemptFound { attempt, raw, transaction } = found.clone();
         let is_recorded = |earlier: &SignedAttempt| earlier.signed.transaction == transaction;
         if self.complete.get(&attempt).is_some_and(is_recorded) {
-            return Err(EventMisfit);
+            return Err(EventMismatch);
         }
         let recorded = self.complete.remove(&attempt);
         let (returns, authorized) = match (self.superseded.remove(&attempt), recorded) {
             (Some(superseded), _) => (superseded.returns, superseded.authorized),
             (None, Some(recorded)) => (recorded.returns, recorded.authorized),
-            (None, None) => return Err(EventMisfit),
+            (None, None) => return Err(EventMismatch),
         };
         let signed = AttemptSigned { attempt, raw, transaction };
         if let Some(current) = self.signed.as_mut().filter(|signed| signed.attempt == attempt) {
@@ -43,7 +43,7 @@ impl Attempts {
         }
         let complete = SignedAttempt { returns, authorized, signed, is_late: true };
         if self.complete.insert(attempt, complete).is_some() {
-            return Err(EventMisfit);
+            return Err(EventMismatch);
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ fn fingerprint(intent: &Intent) -> u64 {
 
 impl PaidDestinations {
     /// Records a confirmed payment.
-    pub(crate) fn note(&mut self, intent: &Intent, policy: &Policy) {
+    pub(crate) fn track(&mut self, intent: &Intent, policy: &Policy) {
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| destination.address.is_any()) {
             self.unlisted.insert(fingerprint(intent));

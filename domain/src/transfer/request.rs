@@ -43,7 +43,7 @@ pub struct TransferRequest {
     /// The details of an internal transfer. `None` for any other transfer.
     pub internal: Option<InternalTransfer>,
     /// Whether it is a batch, a member of one, or neither.
-    #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
+    #[serde(default, skip_serializing_if = "BatchRole::is_unbatched")]
     pub batch_role: BatchRole,
 }
 

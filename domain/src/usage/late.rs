@@ -50,7 +50,7 @@ impl LateRequests {
     /// Records a late request that `usage` has just counted, or ignores it if `usage` has not.
     ///
     /// Also prunes the requests that no window can reach at `now`.
-    pub fn note(
+    pub fn track(
         &mut self,
         usage: &Usage,
         requested: CountedRequest,
@@ -73,11 +73,11 @@ impl LateRequests {
     /// anything changed.
     ///
     /// `known_by` returns the time by which the entry at a position provably existed. A request
-    /// stops being late if `is_prompt`, given its timestamp and that time, finds them close enough.
+    /// stops being late if `is_timely`, given its timestamp and that time, finds them close enough.
     pub fn prove(
         &mut self,
         known_by: impl Fn(u64) -> Option<Timestamp>,
-        is_prompt: impl Fn(Timestamp, Timestamp) -> bool,
+        is_timely: impl Fn(Timestamp, Timestamp) -> bool,
     ) -> bool {
         let mut has_changed = false;
         for request in self.all.values_mut() {
@@ -87,7 +87,7 @@ impl LateRequests {
             }
         }
         if has_changed {
-            self.all.retain(|_, request| !is_prompt(request.dated, request.from));
+            self.all.retain(|_, request| !is_timely(request.dated, request.from));
             let left = &self.all;
             self.numbers.retain(|_, number| left.contains_key(number));
         }

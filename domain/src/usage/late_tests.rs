@@ -8,7 +8,7 @@ use super::tests::{LTC, at, id, requested};
 use super::*;
 
 /// Whether a request was seen within a minute of its date.
-fn is_prompt(dated: Timestamp, seen: Timestamp) -> bool {
+fn is_timely(dated: Timestamp, seen: Timestamp) -> bool {
     seen <= dated.plus_seconds(60)
 }
 
@@ -28,7 +28,7 @@ fn three_late_requests() -> (Usage, LateRequests) {
         usage.count(request.clone());
         let seen_at =
             SeenAt { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
-        late.note(&usage, request, seen_at, at(200_000));
+        late.track(&usage, request, seen_at, at(200_000));
     }
     (usage, late)
 }
@@ -75,11 +75,11 @@ fn no_request_is_counted_twice() {
 fn a_request_that_witnesses_saw_in_time_counts_by_its_date() {
     let (usage, mut late) = three_late_requests();
     // A checkpoint that is no earlier than the arrival proves nothing new.
-    assert!(!late.prove(witnessed_up_to(2, 200_000), is_prompt));
-    assert!(late.prove(witnessed_up_to(2, 90_030), is_prompt));
+    assert!(!late.prove(witnessed_up_to(2, 200_000), is_timely));
+    assert!(late.prove(witnessed_up_to(2, 90_030), is_timely));
     assert_eq!(late.len(), 2, "the first was seen a day after its date");
     assert_eq!(count_in_last_day(&usage, &late, 3, 200_000), 0);
-    assert!(late.prove(witnessed_up_to(3, 180_000), is_prompt));
+    assert!(late.prove(witnessed_up_to(3, 180_000), is_timely));
     assert_eq!(late.from(TransferId(id(3))), None);
     assert_eq!(late.from(TransferId(id(1))), Some(at(90_030)));
 }
@@ -102,7 +102,7 @@ fn requests_outside_every_window_are_pruned() {
         let request = requested(n.into(), dated, 5);
         usage.count(request.clone());
         let from = dated.plus_seconds(3_600);
-        late.note(&usage, request, SeenAt { position: n.into(), dated, from }, from);
+        late.track(&usage, request, SeenAt { position: n.into(), dated, from }, from);
     }
     assert_eq!(late.len(), 93, "one a day for 92 days, including both ends");
 }

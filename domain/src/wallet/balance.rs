@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId,
-    aggregate::EventMisfit, reasons,
+    aggregate::EventMismatch, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -114,30 +114,30 @@ impl AssetBalance {
     }
 
     /// Credits `amount`, covering any deficit in `missing` first.
-    fn grow(&mut self, amount: Amount) -> Result<(), EventMisfit> {
+    fn grow(&mut self, amount: Amount) -> Result<(), EventMismatch> {
         let covered = amount.min(self.missing);
-        self.missing = self.missing.checked_sub(covered).ok_or(EventMisfit)?;
-        let rest = amount.checked_sub(covered).ok_or(EventMisfit)?;
-        self.amount = self.amount.checked_add(rest).ok_or(EventMisfit)?;
+        self.missing = self.missing.checked_sub(covered).ok_or(EventMismatch)?;
+        let rest = amount.checked_sub(covered).ok_or(EventMismatch)?;
+        self.amount = self.amount.checked_add(rest).ok_or(EventMismatch)?;
         Ok(())
     }
 
     /// Debits `amount`. Whatever exceeds the balance is added to `missing`.
-    fn shrink(&mut self, amount: Amount) -> Result<(), EventMisfit> {
+    fn shrink(&mut self, amount: Amount) -> Result<(), EventMismatch> {
         let available = amount.min(self.amount);
-        self.amount = self.amount.checked_sub(available).ok_or(EventMisfit)?;
-        let rest = amount.checked_sub(available).ok_or(EventMisfit)?;
-        self.missing = self.missing.checked_add(rest).ok_or(EventMisfit)?;
+        self.amount = self.amount.checked_sub(available).ok_or(EventMismatch)?;
+        let rest = amount.checked_sub(available).ok_or(EventMismatch)?;
+        self.missing = self.missing.checked_add(rest).ok_or(EventMismatch)?;
         Ok(())
     }
 
-    fn reserve(&mut self, amount: Amount) -> Result<(), EventMisfit> {
-        self.held = self.held.checked_add(amount).ok_or(EventMisfit)?;
+    fn reserve(&mut self, amount: Amount) -> Result<(), EventMismatch> {
+        self.held = self.held.checked_add(amount).ok_or(EventMismatch)?;
         Ok(())
     }
 
-    fn release(&mut self, amount: Amount) -> Result<(), EventMisfit> {
-        self.held = self.held.checked_sub(amount).ok_or(EventMisfit)?;
+    fn release(&mut self, amount: Amount) -> Result<(), EventMismatch> {
+        self.held = self.held.checked_sub(amount).ok_or(EventMismatch)?;
         Ok(())
     }
 }
@@ -156,12 +156,12 @@ impl ChainAccount {
 
     /// Marks a nonce as reserved. Fails if it is neither released nor next, which means the log is
     /// corrupt.
-    fn take_nonce(&mut self, nonce: u64) -> Result<(), EventMisfit> {
+    fn take_nonce(&mut self, nonce: u64) -> Result<(), EventMismatch> {
         if !self.released.remove(&nonce) {
             if nonce != self.next_nonce {
-                return Err(EventMisfit);
+                return Err(EventMismatch);
             }
-            self.next_nonce = self.next_nonce.checked_add(1).ok_or(EventMisfit)?;
+            self.next_nonce = self.next_nonce.checked_add(1).ok_or(EventMismatch)?;
         }
         Ok(())
     }
@@ -244,15 +244,15 @@ impl Balance {
         &mut self,
         at: AddressPath,
         asset: Asset,
-        change: impl FnOnce(&mut AssetBalance) -> Result<(), EventMisfit>,
-    ) -> Result<(), EventMisfit> {
+        change: impl FnOnce(&mut AssetBalance) -> Result<(), EventMismatch>,
+    ) -> Result<(), EventMismatch> {
         let balance = self.account(at).assets.entry(asset).or_default();
         let before = *balance;
         change(balance)?;
         let after = *balance;
         let everywhere = self.everywhere.entry(asset).or_default();
-        let elsewhere = everywhere.total.checked_sub(before.amount).ok_or(EventMisfit)?;
-        everywhere.total = elsewhere.checked_add(after.amount).ok_or(EventMisfit)?;
+        let elsewhere = everywhere.total.checked_sub(before.amount).ok_or(EventMismatch)?;
+        everywhere.total = elsewhere.checked_add(after.amount).ok_or(EventMismatch)?;
         everywhere.free.remove(&(Reverse(before.free()), at.index));
         if !after.free().is_zero() {
             everywhere.free.insert((Reverse(after.free()), at.index));
@@ -269,16 +269,16 @@ impl Balance {
         &mut self,
         reservation: &Reservation,
         sums: &AssetAmounts,
-        change: impl Fn(&mut AssetBalance, Amount) -> Result<(), EventMisfit>,
-    ) -> Result<(), EventMisfit> {
+        change: impl Fn(&mut AssetBalance, Amount) -> Result<(), EventMismatch>,
+    ) -> Result<(), EventMismatch> {
         sums.iter().try_for_each(|(asset, sum)| {
             self.change(reservation.payer(*asset), *asset, |balance| change(balance, *sum))
         })
     }
 
     /// Removes a transfer's reservation. Fails if it has none, which means the log is corrupt.
-    fn release(&mut self, transfer: TransferId) -> Result<Reservation, EventMisfit> {
-        let reservation = self.reserved.remove(&transfer).ok_or(EventMisfit)?;
+    fn release(&mut self, transfer: TransferId) -> Result<Reservation, EventMismatch> {
+        let reservation = self.reserved.remove(&transfer).ok_or(EventMismatch)?;
         self.change_sums(&reservation, &reservation.sums, AssetBalance::release)?;
         Ok(reservation)
     }
@@ -288,10 +288,10 @@ impl Balance {
         &mut self,
         transfer: TransferId,
         reservation: Reservation,
-    ) -> Result<(), EventMisfit> {
+    ) -> Result<(), EventMismatch> {
         self.change_sums(&reservation, &reservation.sums, AssetBalance::reserve)?;
         if self.reserved.insert(transfer, reservation).is_some() {
-            return Err(EventMisfit);
+            return Err(EventMismatch);
         }
         Ok(())
     }
@@ -385,7 +385,7 @@ impl Balance {
     }
 
     /// Applies an event. Fails if it doesn't fit, which means the log is corrupt.
-    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
+    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMismatch> {
         use WalletEvent as E;
         match event {
             E::FundsReceived(FundsReceived { deposit, path, asset, amount }) => {
@@ -411,7 +411,7 @@ impl Balance {
                 let reservation = self.release(*transfer)?;
                 let Some(nonce) = reservation.account_nonce else { return Ok(()) };
                 let is_new = self.account(reservation.from).released.insert(nonce);
-                if is_new { Ok(()) } else { Err(EventMisfit) }
+                if is_new { Ok(()) } else { Err(EventMismatch) }
             }
             E::BalanceSpent(BalanceSpent { transfer, spent }) => {
                 let reservation = self.release(*transfer)?;
@@ -424,7 +424,7 @@ impl Balance {
                 Ok(())
             }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let SpentFunds::Nonce(reservation) = spent else { return Err(EventMisfit) };
+                let SpentFunds::Nonce(reservation) = spent else { return Err(EventMismatch) };
                 self.change_sums(reservation, &reservation.sums, AssetBalance::grow)?;
                 self.add_reservation(*transfer, reservation.clone())
             }
@@ -436,7 +436,7 @@ impl Balance {
             | E::UtxoRemoved(_)
             | E::UtxosReserved(_)
             | E::UtxosReleased(_)
-            | E::UtxosSpent(_) => Err(EventMisfit),
+            | E::UtxosSpent(_) => Err(EventMismatch),
         }
     }
 }

@@ -5,7 +5,7 @@
 //! Instead, `FreeUtxos::for_transfer` extracts a bounded set of candidates for coin selection.
 
 use super::{OutPoint, Utxo};
-use crate::{Amount, Asset, Refusal, Txid, aggregate::EventMisfit, transfer::TransferRequest};
+use crate::{Amount, Asset, Refusal, Txid, aggregate::EventMismatch, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
     cmp::Reverse,
@@ -44,14 +44,14 @@ fn first_with(amount: Amount) -> (Reverse<Amount>, OutPoint) {
 
 impl ByAmount {
     /// Fails if the total would overflow.
-    fn insert(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMisfit> {
-        self.sum = self.sum.checked_add(amount).ok_or(EventMisfit)?;
+    fn insert(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMismatch> {
+        self.sum = self.sum.checked_add(amount).ok_or(EventMismatch)?;
         self.largest_first.insert((Reverse(amount), outpoint.clone()));
         Ok(())
     }
 
-    fn remove(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMisfit> {
-        self.sum = self.sum.checked_sub(amount).ok_or(EventMisfit)?;
+    fn remove(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMismatch> {
+        self.sum = self.sum.checked_sub(amount).ok_or(EventMismatch)?;
         self.largest_first.remove(&(Reverse(amount), outpoint.clone()));
         Ok(())
     }
@@ -165,9 +165,9 @@ impl FreeUtxos {
     }
 
     /// Fails and changes nothing if the UTXO is already present or a total would overflow.
-    pub(super) fn insert(&mut self, utxo: Utxo) -> Result<(), EventMisfit> {
+    pub(super) fn insert(&mut self, utxo: Utxo) -> Result<(), EventMismatch> {
         if self.by_outpoint.contains_key(&utxo.outpoint) || !self.has_room_for(&utxo) {
-            return Err(EventMisfit);
+            return Err(EventMismatch);
         }
         self.native.insert(utxo.amount, &utxo.outpoint)?;
         for (asset, amount) in &utxo.tokens {
@@ -315,14 +315,14 @@ mod tests {
         assert_eq!(free.largest_first().map(units).collect::<Vec<_>>(), [9, 5, 1]);
         assert_eq!(free.smallest_above(Amount::new(1)).map(units).collect::<Vec<_>>(), [5, 9]);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(15));
-        assert_eq!(free.insert(utxo(5)), Err(EventMisfit), "it is there already");
+        assert_eq!(free.insert(utxo(5)), Err(EventMismatch), "it is there already");
     }
 
     #[test]
     fn a_utxo_that_is_inserted_twice_counts_once() {
         let mut free = FreeUtxos::default();
         free.insert(utxo(5)).unwrap();
-        assert_eq!(free.insert(utxo(5)), Err(EventMisfit));
+        assert_eq!(free.insert(utxo(5)), Err(EventMismatch));
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(5));
     }
 }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
-    aggregate::EventMisfit, reasons, transfer::TransferRequest,
+    aggregate::EventMismatch, reasons, transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -321,7 +321,7 @@ impl Funds {
     }
 
     /// Applies an event. Fails if it doesn't fit, which means the log is corrupt.
-    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
+    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMismatch> {
         match self {
             Self::Utxos(utxos) => utxos.evolve(event),
             Self::Balance(balance) => balance.evolve(event),
@@ -385,7 +385,7 @@ impl UtxoSet {
         Ok(vec![reserved.into()])
     }
 
-    fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
+    fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMismatch> {
         use WalletEvent as E;
         match event {
             E::UtxoAdded(UtxoAdded { utxo }) => {
@@ -401,22 +401,22 @@ impl UtxoSet {
                 if was_free || self.gone.insert(outpoint.clone()) {
                     Ok(())
                 } else {
-                    Err(EventMisfit)
+                    Err(EventMismatch)
                 }
             }
             E::UtxosReserved(UtxosReserved { transfer, outpoints }) => {
                 let mut reservation = BTreeMap::new();
                 for outpoint in outpoints {
-                    let utxo = self.free.remove(outpoint).ok_or(EventMisfit)?;
+                    let utxo = self.free.remove(outpoint).ok_or(EventMismatch)?;
                     reservation.insert(outpoint.clone(), utxo);
                 }
                 if self.reserved.insert(*transfer, reservation).is_some() {
-                    return Err(EventMisfit);
+                    return Err(EventMismatch);
                 }
                 Ok(())
             }
             E::UtxosReleased(UtxosReleased { transfer }) => {
-                for (outpoint, utxo) in self.reserved.remove(transfer).ok_or(EventMisfit)? {
+                for (outpoint, utxo) in self.reserved.remove(transfer).ok_or(EventMismatch)? {
                     // A UTXO that is no longer on chain doesn't become free. If it reappears, it is
                     // added like a new one.
                     if !self.gone.remove(&outpoint) {
@@ -426,13 +426,13 @@ impl UtxoSet {
                 Ok(())
             }
             E::UtxosSpent(UtxosSpent { transfer }) => {
-                self.reserved.remove(transfer).map(drop).ok_or(EventMisfit)
+                self.reserved.remove(transfer).map(drop).ok_or(EventMismatch)
             }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let SpentFunds::Utxos(utxos) = spent else { return Err(EventMisfit) };
+                let SpentFunds::Utxos(utxos) = spent else { return Err(EventMismatch) };
                 let reservation = utxos.iter().map(|utxo| (utxo.outpoint.clone(), utxo.clone()));
                 if self.reserved.insert(*transfer, reservation.collect()).is_some() {
-                    return Err(EventMisfit);
+                    return Err(EventMismatch);
                 }
                 Ok(())
             }
@@ -446,7 +446,7 @@ impl UtxoSet {
             | E::ReservationRaised(_)
             | E::BalanceReleased(_)
             | E::BalanceSpent(_)
-            | E::AccountNoncesSkipped(_) => Err(EventMisfit),
+            | E::AccountNoncesSkipped(_) => Err(EventMismatch),
         }
     }
 }

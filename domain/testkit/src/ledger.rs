@@ -240,6 +240,6 @@ impl TestLedger {
 }
 
 /// The policy in force.
-pub fn standing_policy(ledger: &TestLedger) -> Policy {
+pub fn active_policy(ledger: &TestLedger) -> Policy {
     ledger.state.governance.in_force().unwrap().policy.clone()
 }

@@ -40,8 +40,8 @@ impl TestLedger {
     /// address.
     pub fn create_wallets(mut self) -> Self {
         let ledger = &mut self;
-        ledger.make_key(frost_plan(), 0x90);
-        ledger.make_key(token_plan(), 0x91);
+        ledger.generate_key(frost_plan(), 0x90);
+        ledger.generate_key(token_plan(), 0x91);
         for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
             ledger
                 .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
@@ -98,7 +98,7 @@ impl TestLedger {
             ..policy()
         };
         let mut ledger = Self::new(GovernanceConfig { policy, ..governance() });
-        ledger.make_key(token_plan(), 0x91);
+        ledger.generate_key(token_plan(), 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
         ledger
@@ -120,7 +120,7 @@ impl TestLedger {
 
     /// Runs a whole key ceremony, from the proposal with this ID to a placeholder proof of
     /// possession.
-    pub fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
+    pub fn generate_key(&mut self, plan: CeremonyPlan, proposal: u128) {
         let proposal = ProposalId(uuid::Uuid::from_u128(proposal));
         let initiator = INITIATOR;
         let expires_at = self.in_an_hour();
@@ -216,7 +216,7 @@ impl TestLedger {
 
     /// Runs the ceremony of a multisig key. The key can't hold funds until [`Self::prove_multisig`]
     /// is called.
-    pub fn make_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
+    pub fn generate_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
         let key = plan.key;
         let signers = plan.participants.clone();
         self.execute(self.multisig_request(plan, cosigners, proposal)).unwrap();

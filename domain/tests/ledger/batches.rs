@@ -166,7 +166,7 @@ fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
 /// Checks how much the client has spent and has locked, and that the custody account matches the
 /// wallet's UTXOs.
 #[track_caller]
-fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
+fn check_ledger_balances(ledger: &TestLedger, spent: u128, held: u128) {
     let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     assert_eq!((account.total.units(), account.locked().units()), (DEPOSITED - spent, held));
     let funds = ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.total(LTC);
@@ -196,7 +196,7 @@ fn a_member_has_the_events_of_a_single_withdrawal() {
         ledger.execute(step).unwrap();
     }
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [167, 167, 166]);
-    check_books(&ledger, 3_500, 0);
+    check_ledger_balances(&ledger, 3_500, 0);
     ledger.execute(finalize(BATCH)).unwrap();
     let expected = "requested approved batched attempt_authorized attempt_signed attempt_broadcast \
                     confirmed finalized";
@@ -214,7 +214,7 @@ fn no_member_pays_more_than_its_max_fee() {
             ledger.execute(step).unwrap();
         }
         assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), shares);
-        check_books(&ledger, 3_000 + fee, 0);
+        check_ledger_balances(&ledger, 3_000 + fee, 0);
     }
 }
 
@@ -279,7 +279,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
     let mut expired = signing();
     expired.wait(3_600);
     let mut unlisted = signing();
-    let mut policy = standing_policy(&unlisted);
+    let mut policy = active_policy(&unlisted);
     policy.version += 1;
     policy.destinations.pop();
     unlisted.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
@@ -301,7 +301,7 @@ fn members_of_a_failed_unsigned_batch_are_paid_individually() {
     ledger.refused(fail(BATCH), ErrorCode::TransferAbstentions);
     ledger.execute(ledger.fail(BATCH)).unwrap();
     assert_eq!(states(&ledger), ["approved"; 3]);
-    check_books(&ledger, 0, 6_000);
+    check_ledger_balances(&ledger, 0, 6_000);
     ledger.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.authorized(1, 1).unwrap();
@@ -324,7 +324,7 @@ fn a_frozen_member_does_not_block_the_others_once_signers_abstain() {
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     ledger.authorized(2, 1).unwrap();
     assert_eq!(states(&ledger), ["approved", "signing", "approved"]);
-    check_books(&ledger, 0, 6_000);
+    check_ledger_balances(&ledger, 0, 6_000);
 }
 
 /// Otherwise the server could have them paid individually, against the quorum's decision.
@@ -334,7 +334,7 @@ fn abstentions_dont_revive_members_of_a_canceled_batch() {
     propose_and_approve(&mut ledger, cancel_on_chain(BATCH));
     ledger.execute(ledger.fail(BATCH)).unwrap();
     assert_eq!(states(&ledger), ["failed"; 3]);
-    check_books(&ledger, 0, 0);
+    check_ledger_balances(&ledger, 0, 0);
 }
 
 /// Attempt 1 was never recorded as signed, but appears on chain while its cancellation is being
@@ -352,7 +352,7 @@ fn an_unrecorded_attempt_found_on_chain_pays_all_members() {
         ledger.execute(step).unwrap();
     }
     assert_eq!(states(&ledger), ["confirmed"; 3]);
-    check_books(&ledger, 3_500, 0);
+    check_ledger_balances(&ledger, 3_500, 0);
 }
 
 #[test]
@@ -368,7 +368,7 @@ fn a_members_raised_max_fee_lets_the_batch_cost_more() {
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(confirm_batch(2, 3_000, 5_000)).unwrap();
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [1_000, 3_000, 1_000]);
-    check_books(&ledger, 8_000, 0);
+    check_ledger_balances(&ledger, 8_000, 0);
 }
 
 #[test]
@@ -384,7 +384,7 @@ fn a_cancellation_ends_all_members() {
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(canceled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
     assert_eq!(states(&ledger), ["canceled_on_chain"; 3]);
-    check_books(&ledger, 3_000, 0);
+    check_ledger_balances(&ledger, 3_000, 0);
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
     assert!(ledger.state.opened_at.is_empty());
 }
@@ -415,10 +415,10 @@ fn a_reorg_locks_each_members_funds_again() {
         ledger.execute(step).unwrap();
     }
     assert_eq!(states(&ledger), ["broadcast"; 3]);
-    check_books(&ledger, 0, 3_500);
+    check_ledger_balances(&ledger, 0, 3_500);
     ledger.refused(pay(&ledger, BATCH, 2, 900), ErrorCode::TransferState);
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
-    check_books(&ledger, 3_500, 0);
+    check_ledger_balances(&ledger, 3_500, 0);
 }
 
 #[test]

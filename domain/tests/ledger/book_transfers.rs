@@ -321,7 +321,7 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
         .unwrap();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     ledger.approve(proposal, &[ANN]);
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     policy.book_transfers = book_transfers;
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();

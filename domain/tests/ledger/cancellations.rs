@@ -152,7 +152,7 @@ fn change_inherits_the_restriction_of_a_cancellations_output() {
 fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     let mut ledger = canceled_withdrawal_of(1_000);
     let key = KeyId(Uuid::from_u128(0x42));
-    ledger.make_key(CeremonyPlan { key, ..frost_plan() }, 0x92);
+    ledger.generate_key(CeremonyPlan { key, ..frost_plan() }, 0x92);
     let wallet = WalletId(Uuid::from_u128(0x32));
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;

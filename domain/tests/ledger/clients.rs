@@ -37,7 +37,7 @@ const DAY_S: u64 = 86_400;
 /// for up to a day.
 fn ledger_with_client_classes() -> TestLedger {
     let mut ledger = ledger_with_compliance_server();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [].into(), max_age_s: DAY_S, names_at: 92 };
     let classes = vec![label("basic"), label("professional")];
@@ -214,7 +214,7 @@ fn the_compliance_server_only_admits_new_clients_to_the_lowest_class() {
 #[test]
 fn a_rule_can_apply_to_a_class_of_clients() {
     let mut ledger = ledger_with_client_classes();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
     let effect = RuleEffect::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
@@ -270,7 +270,7 @@ fn a_lower_class_of_clients_never_allows_more() {
 #[test]
 fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut ledger = ledger_with_client_classes();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     let effect =
@@ -287,7 +287,7 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
 /// review.
 #[test]
 fn an_unknown_screening_level_requires_manual_review() {
-    let mut rules = standing_policy(&ledger_with_client_classes()).compliance.unwrap();
+    let mut rules = active_policy(&ledger_with_client_classes()).compliance.unwrap();
     let levels =
         [(label("low"), ScreeningOutcome::Clear), (label("severe"), ScreeningOutcome::Refuse)];
     rules.services = [(label("trm"), levels.into())].into();

@@ -43,7 +43,7 @@ fn multisig_request(signers: &[SignerId], cosigners: u8) -> Command {
 /// possession.
 fn with_unproven_key(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let mut ledger = TestLedger::initialized();
-    ledger.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
+    ledger.generate_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
     ledger
 }
 
@@ -98,7 +98,7 @@ fn partial(attempt: u32, place: u16) -> Command {
 }
 
 /// The places of the cosigners that have signed the current attempt.
-fn places(ledger: &TestLedger) -> Vec<u16> {
+fn signed_cosigners(ledger: &TestLedger) -> Vec<u16> {
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     attempts.partials.keys().copied().collect()
 }
@@ -212,7 +212,7 @@ fn each_cosigner_signs_once_before_the_transaction_is_complete() {
         assert_eq!(ledger.execute(record), Ok(vec![]), "only the first signature counts");
     }
     ledger.execute(partial(1, 1)).unwrap();
-    assert_eq!(places(&ledger), [1, 3]);
+    assert_eq!(signed_cosigners(&ledger), [1, 3]);
     ledger.execute(signed(1, 1)).unwrap();
     assert_eq!(ledger.execute(partial(1, 2)), Ok(vec![]), "a late signature is ignored");
     assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Signed(_)));
@@ -288,7 +288,7 @@ fn partial_signatures_count_for_a_repeated_transaction() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
     ledger.execute(partial(1, 3)).unwrap();
     ledger.execute(attempt(&ledger, 2, &[signer(2)])).unwrap();
-    assert_eq!(places(&ledger), [3], "the same transaction");
+    assert_eq!(signed_cosigners(&ledger), [3], "the same transaction");
     ledger.refused(partial(1, 1), ErrorCode::AttemptState);
     let Command::AuthorizeAttempt { transfer, attempt, spends } =
         attempt(&ledger, 3, &[signer(1), signer(2)])
@@ -297,7 +297,7 @@ fn partial_signatures_count_for_a_repeated_transaction() {
     };
     let attempt = AttemptAuthorized { unsigned: Bytes(vec![2; 8]), ..attempt };
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
-    assert!(places(&ledger).is_empty(), "another transaction");
+    assert!(signed_cosigners(&ledger).is_empty(), "another transaction");
 }
 
 /// External cosigners can't abstain, so the transfer must be canceled on chain instead.

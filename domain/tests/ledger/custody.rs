@@ -221,7 +221,7 @@ fn a_deposit_is_finalized_when_a_later_one_implies_enough_depth() {
     let later = seen(LTC_WALLET, 2, 7);
     let again = seen(LTC_WALLET, 1, 5_000).1;
     ledger.execute(Command::SeeDeposit { deposit: later.0, seen: later.1 }).unwrap();
-    let confirmations = standing_policy(&ledger).finalized_after(Network::LITECOIN_REGTEST) - 1;
+    let confirmations = active_policy(&ledger).finalized_after(Network::LITECOIN_REGTEST) - 1;
     assert!(matches!(ledger.state.deposits[&first], Deposit::Credited(_)));
     ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
     assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);

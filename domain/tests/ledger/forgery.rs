@@ -37,7 +37,7 @@ fn history() -> &'static [RecordedEntry] {
             ledger.start_signing(n, wallet, 1_000);
             ledger.execute(ledger.fail(n)).unwrap();
         }
-        crate::stuck::play(&mut ledger, 0x20);
+        crate::stuck::run_scenario(&mut ledger, 0x20);
         ledger.start_signing(5, LTC_WALLET, 2_000);
         ledger.history
     })

@@ -47,7 +47,7 @@ fn client_address() -> Address {
 fn ledger_with_gas_station() -> TestLedger {
     let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
-    ledger.make_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
+    ledger.generate_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
     let network = Network::ETHEREUM_DEV;
     let tier = Tier::Hot;
     ledger

@@ -92,10 +92,10 @@ fn an_inconsistent_governance_config_is_refused() {
     refused(changed(own), invalid);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(AUDITOR.0)) };
     refused(changed(|c| c.users[0].approval_keys.push(key)), invalid);
-    let unmeetable = ErrorCode::QuorumUnmeetable;
-    refused(changed(|c| c.quorums.keys = quorum(2, "unknown")), unmeetable);
-    refused(changed(|c| c.users[2].approval_keys.clear()), unmeetable);
-    refused(changed(|c| c.users.retain(|user| user.id != CAT)), unmeetable);
+    let unsatisfiable = ErrorCode::QuorumUnmeetable;
+    refused(changed(|c| c.quorums.keys = quorum(2, "unknown")), unsatisfiable);
+    refused(changed(|c| c.users[2].approval_keys.clear()), unsatisfiable);
+    refused(changed(|c| c.users.retain(|user| user.id != CAT)), unsatisfiable);
     refused(changed(|c| c.users.retain(|user| user.id != ADA)), ErrorCode::LastAdministrator);
 }
 

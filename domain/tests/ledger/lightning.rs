@@ -18,7 +18,7 @@ use crate::{
     names::*,
     observers::with_observers,
     policy::enact,
-    properties::check_money,
+    properties::check_funds_invariants,
     pruning::wait_until_pruned,
 };
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
@@ -87,9 +87,9 @@ const PAYER_IN_NODE: AccountAddress =
 /// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
 fn ledger_without_node_policy() -> TestLedger {
     let mut ledger = TestLedger::initialized();
-    ledger.make_key(frost_plan(), 0x90);
+    ledger.generate_key(frost_plan(), 0x90);
     let protocol = Protocol::FrostEd25519;
-    ledger.make_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);
+    ledger.generate_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);
     let asset = BTC;
     let tier = Tier::Hot;
     for (account, client) in [(HOUSE, ClientId(Uuid::from_u128(0xb6))), (PAYER, CLIENT)] {
@@ -363,7 +363,7 @@ pub(crate) fn run(steps: Vec<Step>) {
             }
             Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
-        check_money(&ledger);
+        check_funds_invariants(&ledger);
         let overdraft = ledger.state.claimed[&BTC].overdraft.units();
         assert!(node_balance(&ledger) + overdraft <= MAX_BALANCE, "after {step:?}");
     }
@@ -442,7 +442,7 @@ fn an_empty_lightning_wallet_does_not_hide_the_nodes_balance() {
     let wallet = WalletId(Uuid::from_u128(1));
     let key = KeyId(Uuid::from_u128(0xb8));
     let protocol = Protocol::FrostEd25519;
-    ledger.make_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
+    ledger.generate_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
     let network = LIGHTNING;
     let tier = Tier::Hot;
     ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();

@@ -274,9 +274,9 @@ fn a_refill_stays_signable_after_its_max_fee_is_raised() {
 #[test]
 fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     let mut ledger = TestLedger::initialized();
-    ledger.make_key(token_plan(), 0x91);
+    ledger.generate_key(token_plan(), 0x91);
     let protocol = Protocol::Dkls23Secp256k1;
-    ledger.make_key(CeremonyPlan { key: COLD_KEY, protocol, ..frost_plan() }, 0x92);
+    ledger.generate_key(CeremonyPlan { key: COLD_KEY, protocol, ..frost_plan() }, 0x92);
     for (wallet, key, tier) in [(ETH_WALLET, TOKEN_KEY, Tier::Hot), (WALLET, COLD_KEY, Tier::Warm)]
     {
         let network = ETH.network();

@@ -770,7 +770,7 @@ fn observed_on_cardano() -> TestLedger {
         policy.tokens.0.insert(cardano_token(), token);
         policy.confirmations.insert(network, 1);
     });
-    ledger.make_key(CeremonyPlan { protocol: Protocol::FrostEd25519, ..frost_plan() }, 0x90);
+    ledger.generate_key(CeremonyPlan { protocol: Protocol::FrostEd25519, ..frost_plan() }, 0x90);
     let asset = network.native_asset();
     let wallet = LTC_WALLET;
     for command in [

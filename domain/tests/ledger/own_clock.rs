@@ -39,7 +39,7 @@ fn refusal(
 }
 
 /// Adds transfer `n` to `late`, as a request that the signer first saw at `from`.
-fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
+fn track(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
     let request = ledger.state.transfers[&transfer(n)].request().unwrap();
     let intent = request.intent.clone();
     let time = request.at.unwrap();
@@ -56,7 +56,7 @@ fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
         amount: intent.amount,
         value: None,
     };
-    late.note(
+    late.track(
         &ledger.state.usage,
         requested,
         SeenAt { position: n.into(), dated: time, from },
@@ -78,7 +78,7 @@ fn requests_that_arrive_together_count_in_one_window() {
     let now = ledger.now;
     assert_eq!(refusal(&ledger, 2, None, &late), None);
     for n in [1, 2] {
-        note(&mut late, &ledger, n, now);
+        track(&mut late, &ledger, n, now);
     }
     assert_eq!(
         refusal(&ledger, 1, Some(now), &late),
@@ -88,7 +88,7 @@ fn requests_that_arrive_together_count_in_one_window() {
     assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(ErrorCode::SignerClock));
     // The second request is also refused if only the first one was late.
     let mut only_first = LateRequests::default();
-    note(&mut only_first, &ledger, 1, now);
+    track(&mut only_first, &ledger, 1, now);
     assert_eq!(refusal(&ledger, 2, None, &only_first), Some(ErrorCode::SignerClock));
     // One window later, the first request no longer counts.
     assert_eq!(refusal(&ledger, 2, Some(now.plus_seconds(DAY)), &only_first), None);

@@ -21,7 +21,7 @@ pub(crate) fn propose(
     proposal: ProposalId,
     change: impl FnOnce(&mut Policy),
 ) -> Command {
-    let mut policy = standing_policy(ledger);
+    let mut policy = active_policy(ledger);
     policy.version += 1;
     change(&mut policy);
     let subject = Subject::PolicyChange(policy);
@@ -65,7 +65,7 @@ fn a_quorum_puts_a_policy_in_force() {
     // Approved, but not yet enacted. Two events mean that the request was recorded and refused.
     assert_eq!(ledger.execute(request(&ledger, 1)).unwrap().len(), 2, "still refused");
     ledger.execute(Command::EnactPolicy { proposal: PROPOSAL }).unwrap();
-    assert_eq!(standing_policy(&ledger).version, 2);
+    assert_eq!(active_policy(&ledger).version, 2);
     assert_eq!(ledger.state.proposals[&PROPOSAL].name(), "fulfilled");
     ledger.execute(request(&ledger, 2)).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
@@ -81,7 +81,7 @@ fn a_rejected_policy_changes_nothing() {
         ledger.execute(ledger.vote(PROPOSAL, who, Vote::Reject)).unwrap();
     }
     ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
-    assert_eq!(standing_policy(&ledger), policy());
+    assert_eq!(active_policy(&ledger), policy());
 }
 
 #[test]
@@ -101,9 +101,9 @@ fn the_next_policy_must_be_valid_and_have_the_next_version() {
         let command = propose(&ledger, PROPOSAL, change);
         ledger.refused(command, ErrorCode::PolicyInvalid);
     }
-    let unmeetable = rule("strangers", Approvals { require: quorum(2, "unknown") });
-    let unmeetable = propose(&ledger, PROPOSAL, |policy| policy.rules.push(unmeetable));
-    ledger.refused(unmeetable, ErrorCode::QuorumUnmeetable);
+    let unsatisfiable = rule("strangers", Approvals { require: quorum(2, "unknown") });
+    let unsatisfiable = propose(&ledger, PROPOSAL, |policy| policy.rules.push(unsatisfiable));
+    ledger.refused(unsatisfiable, ErrorCode::QuorumUnmeetable);
 }
 
 #[test]

@@ -3,8 +3,8 @@
 //! After every accepted command, [`TestLedger`] itself checks that the verifier accepts the entry,
 //! that debits equal credits, that no account is overdrawn, that the totals for proofs of reserves
 //! are the sums of all client claims, that no approver counts twice, and that no UTXO or account
-//! nonce is reserved twice. [`check_money`] adds the invariants that need realistic amounts, and
-//! [`check_signers_view`] checks the approvals behind each authorized attempt.
+//! nonce is reserved twice. [`check_funds_invariants`] adds the invariants that need realistic
+//! amounts, and [`check_signers_view`] checks the approvals behind each authorized attempt.
 
 use crate::{
     commands::*, fixed, genesis::*, ledger::*, lightning, names::*, repetitions::part_or_all,
@@ -140,7 +140,7 @@ fn vote_of(yes: bool) -> Vote {
 /// Returns the next policy version, which adds a time lock (0), removes all time locks (1) or drops
 /// a destination.
 fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
-    let mut policy = standing_policy(ledger);
+    let mut policy = active_policy(ledger);
     policy.version += 1;
     match which {
         0 => policy.rules.push(rule("all-wait", Delay { seconds: 300 })),
@@ -333,13 +333,9 @@ fn check_signers_view(ledger: &TestLedger) {
             let decision = &requested.decision;
             let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
             let request = (requested.initiator, requested.client, at, decision.priced.as_ref());
-            let today = evaluate_policy(
-                &ledger.state,
-                &standing_policy(ledger),
-                &requested.intent,
-                request,
-            )
-            .unwrap();
+            let today =
+                evaluate_policy(&ledger.state, &active_policy(ledger), &requested.intent, request)
+                    .unwrap();
             for quorums in [&decision.quorums, &today.quorums] {
                 assert!(!quorums.0.is_empty(), "the policy did not allow {n}");
                 for quorum in &quorums.0 {
@@ -353,7 +349,7 @@ fn check_signers_view(ledger: &TestLedger) {
 
 /// Asserts that each wallet's funds equal its custody balance in the ledger, and that only
 /// in-flight transfers have holds and reservations.
-pub(crate) fn check_money(ledger: &TestLedger) {
+pub(crate) fn check_funds_invariants(ledger: &TestLedger) {
     let signed = |amount: Amount| i128::try_from(amount.units()).unwrap();
     let is_under_way =
         |id| ledger.state.transfers.get(id).is_some_and(|transfer| !transfer.is_over());
@@ -406,7 +402,7 @@ fn run(steps: Vec<Step>) -> TestLedger {
             }
             check_signers_view(&ledger);
             if ledger.history.len() > before {
-                check_money(&ledger);
+                check_funds_invariants(&ledger);
             }
         }
     }

@@ -68,9 +68,9 @@ fn rotate(ledger: &mut TestLedger, n: u128, rotation: Rotation) {
 fn ready() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     let plan = |key, plan: CeremonyPlan| CeremonyPlan { key, ..plan };
-    ledger.make_key(plan(NEW_FROST, frost_plan()), 0xd1);
-    ledger.make_key(plan(NEW_TOKEN, token_plan()), 0xd2);
-    ledger.make_key(plan(OTHER_FROST, frost_plan()), 0xd3);
+    ledger.generate_key(plan(NEW_FROST, frost_plan()), 0xd1);
+    ledger.generate_key(plan(NEW_TOKEN, token_plan()), 0xd2);
+    ledger.generate_key(plan(OTHER_FROST, frost_plan()), 0xd3);
     for (wallet, network, key) in [
         (NEW_LTC, Network::LITECOIN_REGTEST, NEW_FROST),
         (NEW_ETH, Network::ETHEREUM_DEV, NEW_TOKEN),
@@ -204,7 +204,7 @@ fn account_total(ledger: &TestLedger, account: AccountId) -> u128 {
 }
 
 /// Returns the balance of the wallet's custody account in the double-entry ledger.
-fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
+fn custody_balance(ledger: &TestLedger, wallet: WalletId) -> i128 {
     ledger.debit_balance(LedgerAccount::Custody(wallet))
 }
 
@@ -234,7 +234,10 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
             (before.0 - 500, before.1)
         );
         assert_eq!((funds(&ledger, wallet), funds(&ledger, to)), (0, held - 500));
-        assert_eq!((custody(&ledger, wallet), custody(&ledger, to)), (0, held - 500));
+        assert_eq!(
+            (custody_balance(&ledger, wallet), custody_balance(&ledger, to)),
+            (0, held - 500)
+        );
     }
 }
 
@@ -269,7 +272,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
             ([ETH_WALLET, NEW_ETH].as_slice(), ETH),
         ] {
             let held: i128 = wallets.iter().map(|wallet| funds(ledger, *wallet)).sum();
-            let booked: i128 = wallets.iter().map(|wallet| custody(ledger, *wallet)).sum();
+            let booked: i128 = wallets.iter().map(|wallet| custody_balance(ledger, *wallet)).sum();
             let active_accounts =
                 ledger.state.accounts.values().map(|account| account.active().unwrap());
             let owed: u128 = active_accounts

@@ -41,7 +41,7 @@ const DESTINATION: &str = "rltc1qexchange";
 /// addresses.
 fn ledger_with_sanctions_list() -> TestLedger {
     let mut ledger = ledger_with_compliance_server();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [label("own")].into(), max_age_s: FRESH_S, names_at: 92 };
     policy.compliance = Some(ComplianceRules {
@@ -170,7 +170,7 @@ fn a_withdrawal_to_a_sanctioned_address_is_refused() {
 fn a_list_removed_from_the_policy_blocks_nothing() {
     let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     policy.compliance.as_mut().unwrap().lists.need.clear();
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(policy))).unwrap();
@@ -248,7 +248,7 @@ fn list_updates_must_be_newer_consistent_and_signed_by_the_compliance_server() {
 #[test]
 fn a_list_in_several_entries_is_current_after_the_last_one() {
     let mut ledger = ledger_with_sanctions_list();
-    let rules = standing_policy(&ledger).compliance.unwrap().lists;
+    let rules = active_policy(&ledger).compliance.unwrap().lists;
     ledger.wait(FRESH_S);
     ledger.execute(signed(ListRead { rest: 1, ..read(&ledger, &[SENDER]) })).unwrap();
     ledger.wait(1);

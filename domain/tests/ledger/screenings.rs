@@ -66,7 +66,7 @@ pub(crate) fn ledger_with_travel_rule() -> TestLedger {
 
 /// Tightens the policy with a rule named `id` that requires `check`.
 pub(crate) fn require_check(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
-    let mut policy = standing_policy(ledger);
+    let mut policy = active_policy(ledger);
     policy.version += 1;
     policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
@@ -533,7 +533,7 @@ fn forged_screenings_are_refused() {
 #[test]
 fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let mut ledger = TestLedger::with_officers();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     let effect =

@@ -187,7 +187,7 @@ fn total_and_locked(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
 }
 
 /// Runs a fee bump, a CPFP and two cancellations, using transfer numbers from `n` to `n + 5`.
-pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
+pub(crate) fn run_scenario(ledger: &mut TestLedger, n: u8) {
     // The withdrawal is replaced, but the original transaction confirms.
     pay_and_broadcast(ledger, n, LTC_WALLET);
     ledger.execute(pay(ledger, n, 2, 600)).unwrap();
@@ -218,10 +218,10 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     ledger.execute(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
 }
 
-/// Returns a log with the events of [`play`], a reorg, a finalization and skipped nonces.
+/// Returns a log with the events of [`run_scenario`], a reorg, a finalization and skipped nonces.
 pub(crate) fn history() -> Vec<RecordedEntry> {
     let mut ledger = TestLedger::funded();
-    play(&mut ledger, 1);
+    run_scenario(&mut ledger, 1);
     pay_and_broadcast(&mut ledger, 9, ETH_WALLET);
     let confirm = || confirm_attempt(9, 1, None, 400, Vec::new());
     for command in [confirm(), undo(9), confirm(), finalize(9)] {

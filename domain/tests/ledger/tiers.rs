@@ -52,7 +52,7 @@ pub(crate) fn wallet(
     participants: &[u8],
     tier: Tier,
 ) -> Result<(), Refusal> {
-    ledger.make_multisig(multisig_plan(KEY, &signers(participants)), 0, proposal_id(1));
+    ledger.generate_multisig(multisig_plan(KEY, &signers(participants)), 0, proposal_id(1));
     ledger.prove_multisig(KEY);
     ledger.execute(create(WALLET, KEY, tier)).map(drop)
 }
@@ -74,7 +74,7 @@ fn another_hot_wallet_cannot_make_a_warm_one_hot() {
     let mut ledger = institution(&[], |_| ());
     wallet(&mut ledger, &[1, 2, 4], Tier::Warm).unwrap();
     // Signers 1 and 2 hold shares of this key too, and together they can sign for the warm wallet.
-    ledger.make_key(frost_plan(), 0x90);
+    ledger.generate_key(frost_plan(), 0x90);
     ledger.refused(create(LTC_WALLET, FROST_KEY, Tier::Hot), ErrorCode::WalletTier);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();
 }
@@ -82,9 +82,9 @@ fn another_hot_wallet_cannot_make_a_warm_one_hot() {
 #[test]
 fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
     let mut ledger = institution(&[], |_| ());
-    ledger.make_key(frost_plan(), 0x90);
+    ledger.generate_key(frost_plan(), 0x90);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();
-    ledger.make_multisig(multisig_plan(KEY, &signers(&[3, 4])), 1, proposal_id(1));
+    ledger.generate_multisig(multisig_plan(KEY, &signers(&[3, 4])), 1, proposal_id(1));
     ledger.prove_multisig(KEY);
     ledger.execute(create(WALLET, KEY, Tier::Hot)).unwrap();
     // After this reshare, signers 3 and 4 would serve the hot wallet and also reach the warm key's
@@ -106,7 +106,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
     let mut ledger = institution(&[4], |_| ());
     let plan = token_plan();
     assert_eq!(plan.participants, signers(&[4]));
-    ledger.make_key(plan, 0x90);
+    ledger.generate_key(plan, 0x90);
     let on = |network| {
         let wallet = WALLET;
         let key = TOKEN_KEY;

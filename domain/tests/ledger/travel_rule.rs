@@ -229,7 +229,7 @@ fn ownership_result(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -
 #[test]
 fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     let mut ledger = ledger_with_compliance_server();
-    let mut policy = standing_policy(&ledger);
+    let mut policy = active_policy(&ledger);
     policy.version += 1;
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: [].into(), max_age_s: DAY_S, names_at: 92 },

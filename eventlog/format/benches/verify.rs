@@ -53,7 +53,7 @@ impl LogGenerator {
 }
 
 /// Returns the total time that `check` takes over a newly generated log.
-fn over_the_log(mut check: impl FnMut(&[u8], &[u8])) -> Duration {
+fn time_over_log(mut check: impl FnMut(&[u8], &[u8])) -> Duration {
     let mut log = LogGenerator { position: Position::START, prev: Digest::ZERO };
     let mut spent = Duration::ZERO;
     for _ in 0..ENTRIES / PART {
@@ -74,7 +74,7 @@ fn verification(c: &mut Criterion) {
     group.bench_function("bare SHA-256", |b| {
         b.iter_custom(|times| {
             repeated(times, || {
-                over_the_log(|entry, payload| {
+                time_over_log(|entry, payload| {
                     black_box(Sha256::digest(entry));
                     black_box(Sha256::digest(payload));
                 })
@@ -85,7 +85,7 @@ fn verification(c: &mut Criterion) {
         b.iter_custom(|times| {
             repeated(times, || {
                 let mut chain = HashChain::start();
-                over_the_log(|entry, payload| {
+                time_over_log(|entry, payload| {
                     black_box(chain.extend(entry, payload).unwrap());
                 })
             })
@@ -94,7 +94,7 @@ fn verification(c: &mut Criterion) {
     group.bench_function("EntryRef::parse alone", |b| {
         b.iter_custom(|times| {
             repeated(times, || {
-                over_the_log(|entry, _| {
+                time_over_log(|entry, _| {
                     black_box(EntryRef::parse(entry).unwrap());
                 })
             })

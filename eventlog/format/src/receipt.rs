@@ -56,7 +56,7 @@ struct Extra {
 pub struct CheckedReceipt {
     entry: Entry,
     elements: Vec<Vec<u8>>,
-    is_whole: bool,
+    is_fully_disclosed: bool,
     checkpoint: WitnessedCheckpoint,
 }
 
@@ -190,8 +190,8 @@ impl Receipt {
             let index = self.index;
             return Err(UnprovenReceipt::Position { position, index });
         }
-        let is_whole = siblings.is_empty();
-        let elements = if is_whole {
+        let is_fully_disclosed = siblings.is_empty();
+        let elements = if is_fully_disclosed {
             Payload::parse(payload_or_element)?.elements().to_vec()
         } else {
             vec![payload_or_element.as_slice()]
@@ -203,7 +203,7 @@ impl Receipt {
         }
         verify_inclusion(leaf_hash(entry_bytes), self.index, checkpoint.head(), &self.path)?;
         let elements = elements.into_iter().map(<[u8]>::to_vec).collect();
-        Ok(CheckedReceipt { entry, elements, is_whole, checkpoint })
+        Ok(CheckedReceipt { entry, elements, is_fully_disclosed, checkpoint })
     }
 
     /// Returns the checkpoint without verifying it.
@@ -225,8 +225,8 @@ impl CheckedReceipt {
     }
 
     /// Returns whether the receipt discloses the command and all of its events.
-    pub const fn is_whole(&self) -> bool {
-        self.is_whole
+    pub const fn is_fully_disclosed(&self) -> bool {
+        self.is_fully_disclosed
     }
 
     /// Returns the entry's position in the log.

@@ -142,7 +142,7 @@ fn the_golden_checkpoint_satisfies_the_witness_policy() {
 fn the_golden_receipt_proves_its_entry() {
     let checked = RECEIPT.parse::<Receipt>().unwrap().verify(&policy()).unwrap();
     assert_eq!(checked.position().get(), 3);
-    assert!(checked.is_whole());
+    assert!(checked.is_fully_disclosed());
     assert_eq!(checked.elements(), Payload::parse(&pairs()[2].1).unwrap().elements());
     assert_eq!(checked.checkpoint().head(), head(5));
 }
@@ -156,7 +156,7 @@ fn a_receipt_can_show_the_command_or_one_event_alone() {
         let receipt = whole.disclose_only(number).unwrap();
         assert_eq!(receipt.to_string().parse(), Ok(receipt.clone()));
         let checked = receipt.verify(&policy()).unwrap();
-        assert_eq!((checked.position().get(), checked.is_whole()), (3, false));
+        assert_eq!((checked.position().get(), checked.is_fully_disclosed()), (3, false));
         assert_eq!(checked.elements(), std::slice::from_ref(element));
         assert_eq!(
             receipt.disclose_only(0),

@@ -112,7 +112,7 @@ impl Connection {
                 ));
             }
         };
-        use_ring();
+        install_ring_provider();
         Ok(Self { address, login, client: Mutex::new(None) })
     }
 
@@ -328,7 +328,7 @@ fn no_response(deadline: Duration) -> String {
 
 /// Installs `ring` as the process's default TLS provider. Otherwise the client library would
 /// install the other provider that it is built with.
-fn use_ring() {
+fn install_ring_provider() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         #[expect(deprecated, reason = "`ring` has no post-quantum key exchange")]

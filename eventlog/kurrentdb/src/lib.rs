@@ -55,7 +55,7 @@ use address::Address;
 pub use audit::KurrentAudit;
 use connection::Connection;
 use opening::{Rebuilt, check_metadata};
-use reading::{Reading, Shared};
+use reading::{ReadHalf, Shared};
 use refusals::Refusals;
 use writer::StreamWriter;
 
@@ -66,7 +66,7 @@ use writer::StreamWriter;
 #[derive(Clone)]
 pub struct KurrentLog {
     queue: AppendQueue,
-    reading: Reading,
+    reading: ReadHalf,
 }
 
 impl KurrentLog {
@@ -99,7 +99,7 @@ impl KurrentLog {
         });
         let heads = sequencer.heads();
         tokio::spawn(StreamWriter { shared: Arc::clone(&shared), refusals }.run(sequencer));
-        Ok(Self { queue, reading: Reading { shared, heads } })
+        Ok(Self { queue, reading: ReadHalf { shared, heads } })
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) struct Shared {
 
 /// The read half of the log. Each subscription holds a clone.
 #[derive(Clone)]
-pub(super) struct Reading {
+pub(super) struct ReadHalf {
     pub(super) shared: Arc<Shared>,
     /// The latest durable head, published by the writer task.
     pub(super) heads: watch::Receiver<Head>,
@@ -137,7 +137,7 @@ impl Shared {
     }
 }
 
-impl ReadLog for Reading {
+impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }

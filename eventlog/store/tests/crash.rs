@@ -78,14 +78,14 @@ async fn write(log: Arc<Shared>, number: u64) {
 
 /// When to kill the writer process.
 #[derive(Debug)]
-enum Moment {
+enum KillPoint {
     /// After this number of acknowledged appends.
     Acknowledged(u64),
     /// This long after it was spawned, possibly before it has opened the log.
     After(Duration),
 }
 
-impl Moment {
+impl KillPoint {
     fn draw(random: &mut Random) -> Self {
         if random.once_in(3) {
             Self::After(Duration::from_micros(random.below(60_000)))
@@ -118,14 +118,14 @@ fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
     (child, responses)
 }
 
-/// Runs a writer and kills it at `moment`. Returns its acknowledgements, including those still in
-/// the pipe.
-fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
+/// Runs a writer and kills it at `kill_point`. Returns its acknowledgements, including those still
+/// in the pipe.
+fn run_and_kill(path: &Path, kill_point: &KillPoint) -> Vec<(u64, u64, u64)> {
     let (mut child, responses) = start(path);
     let mut acknowledged = Vec::new();
-    match moment {
-        Moment::After(delay) => std::thread::sleep(*delay),
-        Moment::Acknowledged(enough) => {
+    match kill_point {
+        KillPoint::After(delay) => std::thread::sleep(*delay),
+        KillPoint::Acknowledged(enough) => {
             for _ in 0..*enough {
                 acknowledged.push(responses.recv().expect("the writer exited early"));
             }
@@ -237,9 +237,9 @@ fn survives_kills(seed: u64) {
         let path = directory.path().join("log.db");
         let mut acknowledged = Acknowledged::new();
         for round in 0..ROUNDS_PER_LOG {
-            let moment = Moment::draw(&mut random);
-            println!("log {log}, round {round}: killed at {moment:?}");
-            let responses = run_and_kill(&path, &moment);
+            let kill_point = KillPoint::draw(&mut random);
+            println!("log {log}, round {round}: killed at {kill_point:?}");
+            let responses = run_and_kill(&path, &kill_point);
             total += responses.len();
             early += u64::from(responses.is_empty());
             for response in responses {

@@ -160,7 +160,7 @@ impl Cluster {
         let children = children_of(pid);
         signal("KILL", &[&[pid], children.as_slice()].concat());
         for process in [&[pid], children.as_slice()].concat() {
-            while !is_gone(process) {
+            while !has_exited(process) {
                 std::thread::sleep(POLL);
             }
         }
@@ -297,7 +297,7 @@ fn children_of(parent: u32) -> Vec<u32> {
 }
 
 /// Returns whether a process has exited. Zombies count as exited.
-fn is_gone(process: u32) -> bool {
+fn has_exited(process: u32) -> bool {
     stat(process).is_none_or(|(state, _)| state == 'Z')
 }
 

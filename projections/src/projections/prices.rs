@@ -70,7 +70,7 @@ pub(super) fn valuation(
                FROM policies ORDER BY row DESC LIMIT 1";
     let policy: String = rows.db().prepare_cached(sql)?.query_row([], |row| row.get(0))?;
     let policy: Policy = serde_json::from_str(&policy).map_err(misfit)?;
-    Ok(policy.worth(asset, amount, &prices, now))
+    Ok(policy.fiat_value(asset, amount, &prices, now))
 }
 
 /// The cells of [`VALUE`] and [`CURRENCY`].

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    ledger::standing_policy,
+    ledger::active_policy,
     names::{ANN, BEN, CAT, CLIENT, INITIATOR, any_failure},
 };
 use strongroom_projections::{
@@ -234,7 +234,7 @@ async fn keys_signers_addresses_and_deposits_are_listed() {
     let seen = rows(&projections, &DEPOSITS, Filter::equals("state", "confirming"));
     assert_eq!((seen.len(), seen[0].text("asset")), (1, "ethereum-dev/eth"));
     assert_eq!(all_rows(&GOVERNANCE)[0].position(), 1);
-    assert_eq!(all_rows(&POLICIES)[0].get("policy"), &json!(standing_policy(&ledger)));
+    assert_eq!(all_rows(&POLICIES)[0].get("policy"), &json!(active_policy(&ledger)));
 }
 
 /// A quorum opens a proof of reserves.

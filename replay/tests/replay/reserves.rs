@@ -75,7 +75,7 @@ fn owed(ledger: &TestLedger) -> (EpochFacts, Claims) {
     let mut owed = EpochClaims::default();
     for recorded in &ledger.history {
         state.evolve(recorded).unwrap();
-        owed.note(&state, recorded);
+        owed.track(&state, recorded);
     }
     owed.found().unwrap().clone()
 }

@@ -215,8 +215,9 @@ impl Gate {
             Err(LndError::Refused { message, .. }) => return Err(GateError::Refused(message)),
             made => made?,
         };
-        let asks = payable(self.network, &invoice).map_err(|error| refused(&error))?.asks;
-        let (request, _) = asks.ok_or_else(|| refused(&"lnd made no invoice"))?;
+        let requested_payment =
+            payable(self.network, &invoice).map_err(|error| refused(&error))?.requested_payment;
+        let (request, _) = requested_payment.ok_or_else(|| refused(&"lnd made no invoice"))?;
         // Stored before the invoice can be paid, so that each payment has a client.
         self.journal.add_invoice(&request.id, &wanted.to)?;
         Ok(CreatedInvoice { invoice, expires_at: request.expires_at })

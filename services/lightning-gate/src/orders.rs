@@ -94,8 +94,10 @@ impl Gate {
             GateAction::Pay { invoice, .. } => {
                 let destination =
                     payable(self.network, invoice).map_err(|error| refused(&error))?;
-                let asks = destination.asks.ok_or_else(|| refused(&"the order pays no invoice"))?;
-                let (request, amount) = asks;
+                let requested_payment = destination
+                    .requested_payment
+                    .ok_or_else(|| refused(&"the order pays no invoice"))?;
+                let (request, amount) = requested_payment;
                 (request.id, Some(destination.to), amount)
             }
             GateAction::Open { .. } | GateAction::Close { .. } => (transfer, None, Amount::ZERO),

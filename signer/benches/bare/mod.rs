@@ -3,7 +3,7 @@
 //!
 //! The code only routes each phase's outputs to the next phase. In variable names, `dealt` is the
 //! polynomial fragments, `zero` the zero-sharing setup (random values that sum to zero), `mul` and
-//! `set_ups` the pairwise multiplication setup, and `chain` the BIP 32 chain code. A numeric suffix
+//! `setups` the pairwise multiplication setup, and `chain` the BIP 32 chain code. A numeric suffix
 //! is the phase that produced the value.
 
 use std::collections::BTreeMap;
@@ -72,7 +72,7 @@ pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
             .filter(|private_message| private_message.parties.receiver == me)
             .cloned()
             .collect();
-        let set_ups: Vec<_> = third
+        let setups: Vec<_> = third
             .iter()
             .flat_map(|(_, _, _, private_messages, _)| private_messages)
             .filter(|private_message| private_message.parties.receiver == me)
@@ -86,7 +86,7 @@ pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
             &zero_2,
             &zero_3,
             mul,
-            &set_ups,
+            &setups,
             &chain_2,
             &chain_3,
             |_| String::new(),
@@ -188,14 +188,14 @@ pub(super) fn refresh(parties: &[Party]) -> Outcome<Vec<Party>> {
             .filter(|private_message| private_message.parties.receiver == me)
             .cloned()
             .collect();
-        let set_ups: Vec<_> = third
+        let setups: Vec<_> = third
             .iter()
             .flat_map(|(.., private_messages)| private_messages)
             .filter(|private_message| private_message.parties.receiver == me)
             .cloned()
             .collect();
         let made = party.refresh_complete_phase4(
-            &session, point, &proofs, zero, &zero_2, &zero_3, mul, &set_ups,
+            &session, point, &proofs, zero, &zero_2, &zero_3, mul, &setups,
         );
         renewed.push(made.map_err(|abort| abort_message(&abort))?);
     }

@@ -45,7 +45,7 @@ impl LongLog {
         cluster.create_key(key);
         let wallet = cluster.create_wallet(kind, key, SIZE);
         while cluster.ledger.size() < length {
-            cluster.add_stopped_payment(&wallet);
+            cluster.add_stopped_withdrawal(&wallet);
         }
         let ids = cluster.process_ids();
         let entries = cluster.ledger.size();
@@ -91,7 +91,7 @@ pub(crate) fn measure(kind: Kind) {
             let reading = cost(&ids, || cluster.send_to_all(requests)).0;
             let transfer = request.intent.transfer;
             let (signing, signed) = cost(&ids, || cluster.sign(&old.wallet, transfer));
-            cluster.confirm_payment(&old.wallet, &request, signed);
+            cluster.confirm_withdrawal(&old.wallet, &request, signed);
             // The first payment is a warm-up: it decrypts the shares and fills caches.
             if number > 0 {
                 old.signing.push(signing);

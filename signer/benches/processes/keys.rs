@@ -99,7 +99,7 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
         let reading = cost(&ids, || cluster.send_to_all(requests)).0;
         let (signing, signed) = cost(&ids, || cluster.sign(&wallet, request.intent.transfer));
         let alone = cost(&[], || parties.sign(size, number)).0;
-        cluster.confirm_payment(&wallet, &request, signed);
+        cluster.confirm_withdrawal(&wallet, &request, signed);
         // The first signature is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
             Costs::push(&mut ours, signing);

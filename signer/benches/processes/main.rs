@@ -32,10 +32,10 @@ mod cluster;
 mod cost;
 mod growth;
 mod keys;
-mod payment;
 mod process;
 mod sessions;
 mod throughput;
+mod withdrawal;
 
 use std::path::PathBuf;
 

@@ -59,7 +59,7 @@ pub(crate) fn measure(kind: Kind) {
         let alone = timed(|| bare.sign_alone(&[u8::try_from(number).unwrap(); 32], &others)).0;
         // Complete the payment in a separate, unmeasured session.
         let signed = cluster.sign(&wallet, transfer);
-        cluster.confirm_payment(&wallet, &request, signed);
+        cluster.confirm_withdrawal(&wallet, &request, signed);
         // The first payment is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
             let [extend, cosign, checkpoint] = updating[..] else { panic!() };

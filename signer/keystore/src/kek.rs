@@ -158,7 +158,7 @@ impl DisposableKeys for VaultKeys {
     }
 
     fn create(&self, name: &str) -> Result<(), WrapError> {
-        let created = self.vault.make_wrapping_key(&full_name(&self.prefix, name));
+        let created = self.vault.create_wrapping_key(&full_name(&self.prefix, name));
         created.map_err(|error| from_vault(&error))
     }
 

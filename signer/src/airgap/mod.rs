@@ -6,8 +6,8 @@
 
 pub mod changes;
 pub mod custodians;
-pub mod duties;
 pub mod medium;
 pub mod network;
+pub mod pending_requests;
 pub mod screen;
 pub mod seed;

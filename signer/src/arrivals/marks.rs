@@ -14,7 +14,7 @@ use strongroom_domain::Timestamp;
 /// much.
 const PROMPT_S: u64 = 60;
 
-pub(super) fn is_prompt(dated: Timestamp, arrived_by: Timestamp) -> bool {
+pub(super) fn is_timely(dated: Timestamp, arrived_by: Timestamp) -> bool {
     arrived_by <= dated.plus_seconds(PROMPT_S)
 }
 
@@ -76,7 +76,7 @@ impl WaitingTime {
     }
 
     pub(super) fn is_late(&self) -> bool {
-        !is_prompt(self.dated, self.arrived_by)
+        !is_timely(self.dated, self.arrived_by)
     }
 
     /// Moves a late entry's arrival back to `known_by`, if that is earlier. Returns `true` if it

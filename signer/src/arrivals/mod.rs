@@ -33,7 +33,7 @@ use strongroom_domain::{
 };
 
 pub use marks::ArrivalMark;
-use marks::{ArrivalMarks, WaitingTime, is_prompt};
+use marks::{ArrivalMarks, WaitingTime, is_timely};
 
 /// The decision that starts a waiting period. The variant names are stored in the journal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ pub struct KnownArrivals {
 
 impl KnownArrivals {
     /// Prunes records that are too old to affect any waiting period or limit.
-    pub fn forget(&mut self, now: Timestamp) {
+    pub fn prune(&mut self, now: Timestamp) {
         self.arrivals.retain(|arrival| !is_beyond_retention(arrival.starts_at, now));
         // Keep the last expired mark, because it proves that all entries up to it are old too.
         let past = self.marks.iter().filter(|mark| is_beyond_retention(mark.arrived_by, now));
@@ -150,7 +150,7 @@ impl Arrivals {
     ///
     /// `state` must be the state immediately after this event, because the next one may close its
     /// proposal.
-    pub fn note(
+    pub fn track(
         &mut self,
         recorded: RecordedEvent<'_>,
         state: &State,
@@ -159,7 +159,7 @@ impl Arrivals {
     ) {
         match (recorded.stream, recorded.event) {
             (Stream::Transfer(id), Event::Transfer(event)) => {
-                self.note_transfer_event(id, event, recorded, state, now);
+                self.record_transfer_event(id, event, recorded, state, now);
             }
             (Stream::Proposal(id), Event::Proposal(ProposalEvent::QuorumReached(_)))
                 if delay_of_policy(state, id) > 0 =>
@@ -169,7 +169,8 @@ impl Arrivals {
             }
             (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
                 // No transaction is signed until a policy's delay has elapsed by this signer's
-                // clock (see `require_waited`), so prune only delays that have certainly elapsed.
+                // clock (see `require_delays_elapsed`), so prune only delays that have certainly
+                // elapsed.
                 let now_lower_bound = now_lower_bound(recorded, now);
                 self.policies.retain(|(wait, delay_s)| {
                     wait.starts_at().plus_seconds(*delay_s) > now_lower_bound
@@ -197,7 +198,7 @@ impl Arrivals {
         }
     }
 
-    fn note_transfer_event(
+    fn record_transfer_event(
         &mut self,
         id: TransferId,
         event: &TransferEvent,
@@ -241,7 +242,7 @@ impl Arrivals {
             let seen_at =
                 SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
             let requested = usage::CountedRequest::from_event(requested, recorded.time);
-            self.late.note(&state.usage, requested, seen_at, now_lower_bound(recorded, now));
+            self.late.track(&state.usage, requested, seen_at, now_lower_bound(recorded, now));
         }
     }
 
@@ -339,7 +340,7 @@ impl Arrivals {
         let waits = self.waits.values_mut();
         let policies = self.policies.iter_mut().map(|(wait, _)| wait);
         let listed = self.listed.values_mut().map(|(wait, _)| wait);
-        let mut has_changed = self.late.prove(&known_by, is_prompt);
+        let mut has_changed = self.late.prove(&known_by, is_timely);
         for wait in waits.chain(policies).chain(listed) {
             has_changed |= wait.confirm_arrival(known_by(wait.position));
         }
@@ -375,7 +376,7 @@ impl Arrivals {
 
     /// Checks that a transfer's time lock, and the delay of the policy in force, have elapsed by
     /// this signer's clock.
-    pub(crate) fn require_waited(
+    pub(crate) fn require_delays_elapsed(
         &self,
         transfer: TransferId,
         delay_s: u64,
@@ -392,7 +393,7 @@ impl Arrivals {
     }
 
     /// Checks that a destination has been on the allowlist long enough by this signer's clock.
-    pub(crate) fn require_cooled(
+    pub(crate) fn require_cooling_off_elapsed(
         &self,
         network: Network,
         address: &Address,

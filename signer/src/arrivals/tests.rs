@@ -51,8 +51,9 @@ fn a_late_entry_starts_its_wait_when_it_arrives() {
     for (arrived_after, starts_after) in [(0, 0), (60, 0), (61, 61), (90_000, 90_000)] {
         let mut arrivals = Arrivals::default();
         start_wait(&mut arrivals, PAYMENT_WAIT, arrived_after);
-        let waited =
-            |seconds: u64| arrivals.require_waited(PAYMENT, 3_600, at(starts_after + seconds));
+        let waited = |seconds: u64| {
+            arrivals.require_delays_elapsed(PAYMENT, 3_600, at(starts_after + seconds))
+        };
         assert!(waited(3_599).is_err(), "{arrived_after}");
         assert_eq!(waited(3_600), Ok(()), "{arrived_after}");
     }
@@ -69,11 +70,12 @@ fn a_wait_continues_after_a_restart() {
         .merge_journal(KnownArrivals { arrivals: kept, ..KnownArrivals::default() });
     start_wait(&mut after, PAYMENT_WAIT, 4_000);
     assert_eq!(after.unwritten(), []);
-    assert_eq!(after.require_waited(PAYMENT, 3_600, at(4_600)), Ok(()));
+    assert_eq!(after.require_delays_elapsed(PAYMENT, 3_600, at(4_600)), Ok(()));
     // If the process crashed before the journal record was written, the wait starts over.
     let mut lost = Arrivals::default().merge_journal(KnownArrivals::default());
     start_wait(&mut lost, PAYMENT_WAIT, 4_000);
-    let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.code);
+    let refused =
+        lost.require_delays_elapsed(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.code);
     assert_eq!(refused, Err(ErrorCode::TimeLock));
 }
 
@@ -89,7 +91,11 @@ fn a_mark_covers_all_entries_before_it() {
     let journal = KnownArrivals { marks: vec![mark(9, 30)], ..KnownArrivals::default() };
     let mut restarted = Arrivals::default().merge_journal(journal);
     start_wait(&mut restarted, PAYMENT_WAIT, 90_000);
-    assert_eq!(restarted.require_waited(PAYMENT, 3_600, at(3_600)), Ok(()), "it was read promptly");
+    assert_eq!(
+        restarted.require_delays_elapsed(PAYMENT, 3_600, at(3_600)),
+        Ok(()),
+        "it was read promptly"
+    );
 }
 
 /// Witness cosignatures prove that an entry existed before this signer read it, which moves the
@@ -103,11 +109,11 @@ fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     assert!(!arrivals.prove(mark(7, 90_001)), "the signer had read the entry earlier");
     assert!(arrivals.prove(mark(7, 5_000)));
     assert!(!arrivals.prove(mark(7, 5_000)), "a repeated mark changes nothing");
-    assert!(arrivals.require_waited(PAYMENT, 3_600, at(8_599)).is_err());
-    assert_eq!(arrivals.require_waited(PAYMENT, 3_600, at(8_600)), Ok(()));
+    assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_599)).is_err());
+    assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_600)), Ok(()));
     assert!(arrivals.prove(mark(90, 20)));
-    assert!(arrivals.require_waited(PAYMENT, 3_600, at(3_599)).is_err());
-    assert_eq!(arrivals.require_waited(PAYMENT, 3_600, at(3_600)), Ok(()));
+    assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_599)).is_err());
+    assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_600)), Ok(()));
 }
 
 #[test]
@@ -115,8 +121,8 @@ fn a_policy_that_arrives_late_takes_effect_after_its_own_delay() {
     let mut arrivals = Arrivals::default();
     let wait = arrivals.record_waiting_time(WaitStart::Policy(POLICY), approval(), at(5_000));
     arrivals.policies.push((wait, 60));
-    assert!(arrivals.require_waited(PAYMENT, 0, at(5_059)).is_err());
-    assert_eq!(arrivals.require_waited(PAYMENT, 0, at(5_060)), Ok(()));
+    assert!(arrivals.require_delays_elapsed(PAYMENT, 0, at(5_059)).is_err());
+    assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, at(5_060)), Ok(()));
 }
 
 #[test]
@@ -126,7 +132,7 @@ fn a_late_destination_cools_off_from_its_arrival() {
     let other = "rltc1qother".parse().unwrap();
     let cooled = |arrivals: &Arrivals, address, seconds| {
         arrivals
-            .require_cooled(network, address, 3_600, at(seconds))
+            .require_cooling_off_elapsed(network, address, 3_600, at(seconds))
             .map_err(|refusal| refusal.code)
     };
     assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
@@ -146,9 +152,9 @@ fn a_new_signer_waits_for_transfers_but_not_for_the_policy() {
     let (network, address) = add_destination(&mut arrivals, 5_000);
     arrivals.policies.push((arrivals.waits[&PAYMENT_WAIT], 4_000));
     arrivals.trust_dates_until(8);
-    assert!(arrivals.require_waited(PAYMENT, 3_600, at(8_599)).is_err());
-    assert_eq!(arrivals.require_waited(PAYMENT, 3_600, at(8_600)), Ok(()));
-    assert_eq!(arrivals.require_cooled(network, &address, 3_600, at(5_000)), Ok(()));
+    assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_599)).is_err());
+    assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_600)), Ok(()));
+    assert_eq!(arrivals.require_cooling_off_elapsed(network, &address, 3_600, at(5_000)), Ok(()));
     assert!(!arrivals.waits.contains_key(&WaitStart::Policy(POLICY)));
 }
 
@@ -169,7 +175,7 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
     arrivals.opened();
     assert_eq!(arrivals.held(), 1, "only the late entry is kept");
     let state = State::default();
-    arrivals.note(approval(), &state, SignerId(Uuid::nil()), at(0));
+    arrivals.track(approval(), &state, SignerId(Uuid::nil()), at(0));
     assert_eq!(arrivals.held(), 1, "prompt entries are not kept");
 }
 

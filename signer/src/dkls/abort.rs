@@ -11,7 +11,7 @@ pub(super) fn explain(me: u16, abort: &Abort) -> RoundError {
     let reason = abort.description();
     let culprit = match &abort.kind {
         AbortKind::BanCounterparty(party) => Some(u16::from(party.as_u8())),
-        AbortKind::Recoverable => cheater(&abort.reason),
+        AbortKind::Recoverable => proven_culprit(&abort.reason),
     };
     match (culprit, &abort.reason) {
         (Some(culprit), _) if culprit != me => RoundError::Culprit { culprit, reason },
@@ -26,7 +26,7 @@ pub(super) fn explain(me: u16, abort: &Abort) -> RoundError {
 /// The sender encrypts each private message for one round of one session, so an invalid message
 /// proves that the sender is at fault, even if the library classifies the abort as recoverable.
 #[expect(clippy::wildcard_enum_match_arm, reason = "an enum of the library that may grow")]
-pub(super) fn cheater(reason: &AbortReason) -> Option<u16> {
+pub(super) fn proven_culprit(reason: &AbortReason) -> Option<u16> {
     let party = match reason {
         AbortReason::ProofVerificationFailed { counterparty }
         | AbortReason::CommitmentMismatch { counterparty }

@@ -44,7 +44,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use super::{
     DklsShare,
-    abort::{cheater, explain},
+    abort::{explain, proven_culprit},
     change::StartingShare,
     openings::{commitments, openings},
     public::{index, parameters},
@@ -273,24 +273,24 @@ impl DklsCeremony {
             self.check_parties(*sender, &commitment.parties)?;
             seed_commitments.push(commitment);
         }
-        // `seeds` and `multiplications` stay local, `seed_openings` and `set_ups` go out as private
+        // `seeds` and `multiplications` stay local, `seed_openings` and `setups` go out as private
         // messages, and `chain` is broadcast.
-        let (seeds, seed_openings, multiplications, set_ups, chain) =
+        let (seeds, seed_openings, multiplications, setups, chain) =
             match (&self.starting_share, &kept.chain) {
                 (StartingShare::New, Some(chain)) => {
                     let data = session_data(&self.plan, kept.session.clone())?;
-                    let (seeds, seed_openings, multiplications, set_ups, broadcasts) =
+                    let (seeds, seed_openings, multiplications, setups, broadcasts) =
                         dkg::phase3::<Secp256k1>(&data, &kept.seeds, chain);
                     let opening = ChainCodeOpening {
                         code: broadcasts.aux_chain_code,
                         salt: broadcasts.cc_salt,
                     };
-                    (seeds, seed_openings, multiplications, set_ups, Some(opening))
+                    (seeds, seed_openings, multiplications, setups, Some(opening))
                 }
                 (StartingShare::Participant { party, .. }, None) => {
-                    let (seeds, seed_openings, multiplications, set_ups) =
+                    let (seeds, seed_openings, multiplications, setups) =
                         party.refresh_complete_phase3(&kept.session, &kept.seeds);
-                    (seeds, seed_openings, multiplications, set_ups, None)
+                    (seeds, seed_openings, multiplications, setups, None)
                 }
                 (
                     StartingShare::New
@@ -303,7 +303,7 @@ impl DklsCeremony {
                     return Err(RoundError::Corrupt(reason));
                 }
             };
-        let private_messages = round3_messages(seed_openings, set_ups)?;
+        let private_messages = round3_messages(seed_openings, setups)?;
         let broadcasts = encode(&Openings { proof: kept.proof.proof.clone(), chain })?;
         let opened = Opened {
             session: std::mem::take(&mut kept.session),
@@ -334,7 +334,7 @@ impl DklsCeremony {
         // unzeroized.
         let mut received_seeds: Vec<_> =
             messages.iter().map(|message| message.seed.clone()).collect();
-        let mut set_ups: Vec<_> =
+        let mut setups: Vec<_> =
             messages.iter().map(|message| message.multiplication.clone()).collect();
         let new_share = match &self.starting_share {
             StartingShare::New => {
@@ -347,7 +347,7 @@ impl DklsCeremony {
                         &kept.seed_commitments,
                         &received_seeds,
                         &kept.multiplications,
-                        &set_ups,
+                        &setups,
                         &opened.chain_commitments,
                         &opened.chain,
                         // The library stores an address with the share, which we never read.
@@ -365,12 +365,12 @@ impl DklsCeremony {
                     &kept.seed_commitments,
                     &received_seeds,
                     &kept.multiplications,
-                    &set_ups,
+                    &setups,
                 );
                 party.map_err(|abort| self.explain(&abort)).and_then(|party| {
                     let package = public.package().refresh(&kept.session, &opened.proofs);
                     package.map(|package| (party, package)).map_err(|reason| {
-                        match cheater(&reason) {
+                        match proven_culprit(&reason) {
                             Some(culprit) => {
                                 RoundError::Culprit { culprit, reason: reason.to_string() }
                             }
@@ -388,7 +388,7 @@ impl DklsCeremony {
             seed.seed.zeroize();
             seed.salt.zeroize();
         }
-        for set_up in &mut set_ups {
+        for set_up in &mut setups {
             set_up.seed.zeroize();
         }
         let (party, package) = new_share?;
@@ -431,12 +431,12 @@ impl Round for DklsCeremony {
 /// 3 message.
 fn round3_messages(
     seeds: Vec<TransmitInitZeroSharePhase3to4>,
-    set_ups: Vec<TransmitInitMulPhase3to4<Secp256k1>>,
+    setups: Vec<TransmitInitMulPhase3to4<Secp256k1>>,
 ) -> Result<ByParticipant<Secret>, RoundError> {
     let mut seeds: BTreeMap<u16, _> =
         seeds.into_iter().map(|seed| (receiver(&seed.parties), seed)).collect();
     let mut messages = ByParticipant::new();
-    for multiplication in set_ups {
+    for multiplication in setups {
         let to = receiver(&multiplication.parties);
         let missing = || RoundError::Corrupt("a seed is missing for a participant".to_owned());
         let seed = seeds.remove(&to).ok_or_else(missing)?;

@@ -107,7 +107,7 @@ fn each_message_of_a_session_has_its_own_nonces() {
 fn a_share_that_changed_in_memory_begins_no_session() {
     let shares = successes(generate(&TAPROOT, 2, 2, honest));
     let mut share = FrostShare::<Taproot>::from_bytes(&shares[&1].to_bytes().unwrap()).unwrap();
-    share.key_package = stolen(&shares, 2);
+    share.key_package = extract_key_package(&shares, 2);
     let refused = share.start_signing(&session(&[1, 2], 1, &[payload(0)])).err();
     assert!(matches!(refused, Some(RoundError::Corrupt(_))));
 }
@@ -205,7 +205,7 @@ fn shares_can_change_repeatedly_with_gaps_in_the_numbers() {
 
 /// Extracts the raw key package from a stored share, as an attacker who stole it would. The layout
 /// is the participant (2 bytes), a length (4 bytes), then the package.
-fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
+fn extract_key_package(shares: &Shares, participant: u16) -> KeyPackage {
     let bytes = shares[&participant].to_bytes().unwrap();
     let (length, rest) = bytes.expose()[2..].split_first_chunk::<4>().unwrap();
     let length = usize::try_from(u32::from_be_bytes(*length)).unwrap();
@@ -216,8 +216,8 @@ fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
 /// `fresh`, can neither reconstruct the private key nor sign with the library directly, bypassing
 /// our checks.
 fn assert_cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
-    let of_old = mixed.iter().map(|participant| stolen(old, *participant));
-    let of_new = fresh.iter().map(|participant| stolen(new, *participant));
+    let of_old = mixed.iter().map(|participant| extract_key_package(old, *participant));
+    let of_new = fresh.iter().map(|participant| extract_key_package(new, *participant));
     let packages: Vec<_> = of_old.chain(of_new).collect();
     let publics = [old, new].map(|shares| shares.values().next().unwrap());
     assert_ne!(
@@ -271,7 +271,7 @@ fn an_old_share_is_useless_with_new_ones() {
         assert_cannot_sign(&before, &after, &fresh, &[threshold]);
         assert_signs(&TAPROOT, &after, &(1..=threshold).collect::<Vec<_>>());
         let enough: Vec<_> =
-            (1..=threshold).map(|participant| stolen(&after, participant)).collect();
+            (1..=threshold).map(|participant| extract_key_package(&after, participant)).collect();
         assert_eq!(reconstructed_public_key(&enough), before[&1].public_key());
         let public = after[&1].public_key_package();
         assert!(

@@ -110,8 +110,8 @@ impl Ceremonies {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
             let evicted = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
                 // A locked ceremony is in use.
-                let is_over = ceremony.try_lock().is_ok_and(|ceremony| ceremony.is_over());
-                (!is_over, *begun)
+                let has_ended = ceremony.try_lock().is_ok_and(|ceremony| ceremony.has_ended());
+                (!has_ended, *begun)
             });
             if let Some(work) = evicted.map(|(work, _)| *work) {
                 self.running.remove(&work);
@@ -126,7 +126,7 @@ impl Ceremonies {
 
 impl RunningCeremony {
     /// Returns whether the ceremony has stored its share or failed.
-    fn is_over(&self) -> bool {
+    fn has_ended(&self) -> bool {
         self.round.is_none() && self.unstored.is_none() && !self.sent.is_empty()
     }
 }

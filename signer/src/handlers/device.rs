@@ -95,7 +95,8 @@ impl Signer {
     ) -> Result<Bytes, SignerRequestError> {
         let vault = self.vault()?;
         let name = key_name(key);
-        let public = if is_creator { vault.make_ed25519(&name)? } else { vault.ed25519(&name)? };
+        let public =
+            if is_creator { vault.create_ed25519(&name)? } else { vault.ed25519(&name)? };
         vault.sign_ed25519(&name, &public, &challenge(key))?;
         Ok(Bytes(public.to_vec()))
     }

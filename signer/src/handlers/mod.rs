@@ -333,8 +333,8 @@ impl Signer {
         // first.
         self.signing_history.record_arrivals(arrivals)?;
         let ended = extended?;
-        self.sessions().forget(&ended);
-        self.signing_history.forget(ended);
+        self.sessions().evict(&ended);
+        self.signing_history.evict(ended);
         Ok(self.status(None))
     }
 

@@ -198,7 +198,7 @@ impl Signer {
     }
 
     /// Signs an attempt, which the caller must already have recorded in the signing history.
-    pub(super) fn cosign_payment(
+    pub(super) fn cosign_attempt(
         &self,
         checked: &CheckedAttempt,
     ) -> Result<SignerResponse, SignerRequestError> {

@@ -28,7 +28,7 @@ use super::{Signer, SignerRequestError, refuse};
 use crate::{
     airgap::{
         changes::{ApprovalRules, changes},
-        duties::duties,
+        pending_requests::pending_requests,
         screen::Screen,
     },
     signing_history::FinishedOfflineSession,
@@ -126,7 +126,7 @@ impl Signer {
         screen: &mut Screen<'_>,
     ) -> Result<OfflineSessionCompleted, OfflineSessionError> {
         let number = self.next_offline_session(&attendees.custodians)?;
-        let requests = self.read(|state| duties(state, self.id, self.now()))?;
+        let requests = self.read(|state| pending_requests(state, self.id, self.now()))?;
         let mut requests = VecDeque::from(requests);
         let mut responses = Vec::new();
         while let Some(request) = requests.pop_front() {
@@ -268,7 +268,7 @@ impl Signer {
         let state = follower.verified().map_err(SignerRequestError::from)?.state();
         let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
         let Some(attempts) = attempts else { return Ok(Decision::Leave) };
-        let (description, confirmation) = describe_payment(state, attempts);
+        let (description, confirmation) = describe_transfer(state, attempts);
         screen.print_line(&format!("\n{description}"))?;
         let refusal = match self.check_attempt(&follower, transfer, attempt) {
             Ok(_) => refuse_if_custodian_approved(state, attempts, custodians),
@@ -340,7 +340,7 @@ fn describe_allowance(request: &TransferRequest) -> Option<String> {
 
 /// Returns a payment's description, in the wording that its approvers saw, and the confirmation
 /// that custodians must type to sign it: the amount that leaves the wallet.
-fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
+fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     let request = approved_request(state, attempts);
     let intent = &request.intent;
     let allowance = describe_allowance(&attempts.request);

@@ -95,7 +95,11 @@ impl Signer {
                 require_own_time_limits(follower, verified, intent, now)?
             };
             // The server timestamps the entries, so time locks also count from their arrival here.
-            follower.arrivals().require_waited(intent.transfer, delay_s.max(own_delay_s), now)
+            follower.arrivals().require_delays_elapsed(
+                intent.transfer,
+                delay_s.max(own_delay_s),
+                now,
+            )
         };
         // The policy applies to a batch's members rather than the batch, and to the contract call
         // that needs an allowance rather than the allowance.
@@ -173,7 +177,7 @@ impl Signer {
             protocol.scheme() != KeyScheme::Threshold
         })?;
         if checked.active.plan.protocol.scheme() == KeyScheme::Multisig {
-            return self.cosign_payment(&checked);
+            return self.cosign_attempt(&checked);
         }
         let sign = |payload: &SigningPayload| {
             self.sign_in_device(&checked.active, payload.message.clone())
@@ -200,7 +204,7 @@ fn require_own_time_limits(
     // If the destination is only allowed by an `any` entry, that entry must have cooled off.
     let listed = policy.listed(intent.network(), &intent.destination);
     let address = listed.map_or(&intent.destination, |destination| &destination.address);
-    arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
+    arrivals.require_cooling_off_elapsed(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
     let delay_s =
         verified.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;

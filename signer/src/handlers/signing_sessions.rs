@@ -80,7 +80,7 @@ struct PendingSession {
 
 impl Sessions {
     /// Evicts the sessions of finished transfers.
-    pub(super) fn forget(&mut self, transfers: &[TransferId]) {
+    pub(super) fn evict(&mut self, transfers: &[TransferId]) {
         for transfer in transfers {
             self.by_target.remove(&Target::Transfer(*transfer));
         }

@@ -273,7 +273,7 @@ impl SigningHistory {
     ///
     /// Attempts and abstentions are never obsolete, because a log rollback can reopen any transfer.
     pub fn compact(mut self, now: Timestamp, min_unneeded: u64) -> Result<Self, JournalError> {
-        self.known_arrivals.forget(now);
+        self.known_arrivals.prune(now);
         let records = self.records();
         let needed = u64::try_from(records.len()).unwrap_or(u64::MAX);
         if self.journal.durable().saturating_sub(needed) >= min_unneeded {
@@ -537,7 +537,7 @@ impl SigningHistory {
     }
 
     /// Evicts ended transfers from memory. Their records stay in the journal.
-    pub fn forget(&self, transfers: impl IntoIterator<Item = TransferId>) {
+    pub fn evict(&self, transfers: impl IntoIterator<Item = TransferId>) {
         let mut index = self.lock();
         for transfer in transfers {
             index.by_transfer.remove(&transfer);

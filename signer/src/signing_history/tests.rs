@@ -186,7 +186,7 @@ fn a_compacted_journal_still_has_every_attempt_and_abstention() {
     signing_history.ban(banned).unwrap();
     let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
     signing_history.cosign(&mut signing_history.cosigned(), cosigned.clone(), head(51)).unwrap();
-    signing_history.forget([paid, abstained]);
+    signing_history.evict([paid, abstained]);
     drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
     drop(open(&path).compact(NOW, 1_000).unwrap());
@@ -324,7 +324,7 @@ fn an_attempt_of_a_batch_counts_for_each_member() {
     let signing_history = open(&path);
     // After the log has lost the batch, a compromised server could finish another transfer with the
     // batch's ID. That must not erase the members' history.
-    signing_history.forget([batch(8, 7).transfer]);
+    signing_history.evict([batch(8, 7).transfer]);
     assert_eq!(refusal(&signing_history, &attempt(2, 1, 6, 10)), ErrorCode::SignerAttemptConflict);
     assert_eq!(refusal(&signing_history, &batch(9, 6)), ErrorCode::SignerAttemptConflict);
     assert!(signing_history.abstain(members[0]).is_err());

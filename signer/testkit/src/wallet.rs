@@ -97,7 +97,7 @@ impl TestWallet {
             id,
             account,
             // Replaced below, because `address` needs the other fields.
-            deposit: strange_address(network),
+            deposit: unknown_address(network),
             public_key: active.public_key.array().unwrap(),
             package: active.public_package.clone(),
             signers,
@@ -173,7 +173,7 @@ impl TestWallet {
             origin: DepositOrigin::Payment,
             locator,
             block: BlockRef { height: 7, hash: txid.clone().into() },
-            source_addresses: Some([strange_address(self.network)].into()),
+            source_addresses: Some([unknown_address(self.network)].into()),
         };
         let utxo = Utxo::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
         let credited = Command::CreditDeposit { deposit, confirmations: 3 };
@@ -347,7 +347,7 @@ pub fn point() -> [u8; 33] {
 }
 
 /// A random address that is neither ours nor allowlisted.
-pub fn strange_address(network: Network) -> Address {
+pub fn unknown_address(network: Network) -> Address {
     strongroom_chains::address_of(network, &point()).unwrap()
 }
 

@@ -157,7 +157,7 @@ fn output_text(output: &Output) -> String {
 fn a_signer_waits_for_its_vault_at_the_start() {
     let home = Home::new();
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let settings = home.vault_settings(&vault);
     home.init(&settings);
     vault.seal();
@@ -181,7 +181,7 @@ fn a_signer_waits_for_its_vault_at_the_start() {
 fn a_wrong_sealing_key_stops_the_start_and_is_explained() {
     let home = Home::new();
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     home.init(&home.vault_settings(&vault));
     let refused =
         home.command(&["serve", "--config"]).arg(home.passphrase_settings()).output().unwrap();
@@ -269,7 +269,7 @@ fn an_offline_signer_refuses_a_networked_host_before_prompting() {
 fn a_reseal_can_be_killed_at_any_time() {
     let home = Home::new();
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let old = home.passphrase_settings();
     let new = home.vault_settings(&vault);
     home.init(&old);
@@ -476,7 +476,7 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
 
     let home = Home::new();
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     home.init(&home.vault_settings(&vault));
     let running = home.serve(&home.vault_settings(&vault));
     home.wait_until("listening", || home.listens());

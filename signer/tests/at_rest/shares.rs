@@ -51,7 +51,7 @@ fn opens(sealer: &Sealer, path: &Path) -> bool {
 fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
     let home = tempfile::tempdir().unwrap();
     let mut vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let (sealer, path) = sealed(home.path(), &vault_key(&vault, "kek"));
     assert!(opens(&sealer, &path));
 
@@ -78,9 +78,9 @@ fn a_wrong_key_and_an_unavailable_key_have_different_errors() {
     let home = tempfile::tempdir().unwrap();
     let vault = TestVault::start();
     let other = TestVault::start();
-    vault.make_kek("kek");
-    vault.make_kek("another");
-    other.make_kek("kek");
+    vault.create_kek("kek");
+    vault.create_kek("another");
+    other.create_kek("kek");
     let (_, path) = sealed(home.path(), &vault_key(&vault, "kek"));
 
     let named = Sealer::open_under(home.path(), &vault_key(&vault, "another")).err().unwrap();
@@ -101,7 +101,7 @@ fn a_wrong_key_and_an_unavailable_key_have_different_errors() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let home = tempfile::tempdir().unwrap();
     let other = tempfile::tempdir().unwrap();
     let (sealer, path) = sealed(home.path(), &vault_key(&vault, "kek"));
@@ -125,7 +125,7 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
 fn a_share_with_any_changed_bit_is_refused() {
     let home = tempfile::tempdir().unwrap();
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     // Use the Unix socket, because some two thousand TLS handshakes would be slow.
     let client = strongroom_vault::VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
@@ -235,7 +235,7 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
     with_hsm("files_can_be_resealed_between_passphrase_token_and_vault", |home| {
         let data = tempfile::tempdir().unwrap();
         let mut vault = TestVault::start();
-        vault.make_kek("kek");
+        vault.create_kek("kek");
         let stores = stores(home);
         stores.hsm.as_ref().unwrap().create_wrapping_key("shares").unwrap();
         let passphrase = || KeySource::passphrase(&Secret::new(b"correct horse".to_vec()));

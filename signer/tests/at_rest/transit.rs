@@ -16,7 +16,7 @@ use super::{vault::TestVault, write_private};
 fn external_or_local_vault() -> (Option<TestVault>, Vault) {
     let Ok(url) = std::env::var("STRONGROOM_VAULT_URL") else {
         let vault = TestVault::start();
-        vault.make_kek("strongroom-test");
+        vault.create_kek("strongroom-test");
         let client = vault.client();
         return (Some(vault), client);
     };
@@ -68,14 +68,14 @@ fn a_wrapped_key_opens_with_its_key_and_context_only() {
 fn an_ed25519_key_is_created_once_and_signs() {
     let (running, vault) = external_or_local_vault();
     let name = format!("strongroom-{}", uuid::Uuid::now_v7());
-    let public = vault.make_ed25519(&name).unwrap();
-    assert_eq!(vault.make_ed25519(&name).unwrap(), public, "creation must be idempotent");
+    let public = vault.create_ed25519(&name).unwrap();
+    assert_eq!(vault.create_ed25519(&name).unwrap(), public, "creation must be idempotent");
     let signature = vault.sign_ed25519(&name, &public, b"a message").unwrap();
     let verifier = VerifyingKey::from_bytes(&public).unwrap();
     let signature = Signature::from_bytes(&signature);
     assert!(verifier.verify_strict(b"a message", &signature).is_ok());
     assert!(verifier.verify_strict(b"a messagf", &signature).is_err());
-    let other = vault.make_ed25519(&format!("{name}-b")).unwrap();
+    let other = vault.create_ed25519(&format!("{name}-b")).unwrap();
     let wrong = vault.sign_ed25519(&name, &other, b"a message");
     assert!(matches!(wrong, Err(VaultError::WrongSignature { .. })));
 
@@ -135,7 +135,7 @@ fn a_destroyed_key_opens_nothing() {
     let client = vault.client();
     // Creating and destroying are each repeated, as after a lost response, and must be idempotent.
     for name in ["private-1", "private-2", "private-2"] {
-        client.make_wrapping_key(name).unwrap();
+        client.create_wrapping_key(name).unwrap();
     }
     let wrapped = client.encrypt("private-1", b"purpose", &data_key()).unwrap();
     for _attempt in 0..2 {
@@ -144,7 +144,7 @@ fn a_destroyed_key_opens_nothing() {
     let gone = client.decrypt("private-1", b"purpose", &wrapped);
     assert!(matches!(gone, Err(VaultError::Missing { .. })), "{:?}", gone.err());
     // A new key with the same name doesn't bring the data back.
-    client.make_wrapping_key("private-1").unwrap();
+    client.create_wrapping_key("private-1").unwrap();
     assert!(client.decrypt("private-1", b"purpose", &wrapped).is_err());
     client.check_wrapping_key("private-2").unwrap();
 }
@@ -153,7 +153,7 @@ fn a_destroyed_key_opens_nothing() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_client_works_again_when_its_vault_is_back() {
     let mut vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let client = vault.client();
     let wrapped = client.encrypt("kek", b"p", &data_key()).unwrap();
     let opens = || client.decrypt("kek", b"p", &wrapped);
@@ -178,7 +178,7 @@ fn a_client_works_again_when_its_vault_is_back() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_hanging_vault_is_unavailable_after_the_time_limit() {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let settings = VaultConfig { timeout: Duration::from_millis(500), ..vault.settings() };
     let client = Vault::new(settings).unwrap();
     vault.signal("STOP");
@@ -192,7 +192,7 @@ fn a_hanging_vault_is_unavailable_after_the_time_limit() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_server_with_another_certificate_gets_no_token() {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let other_vault = TestVault::start();
     // The right address, but the client trusts a different CA.
     let settings =
@@ -212,7 +212,7 @@ fn a_server_with_another_certificate_gets_no_token() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn the_token_file_is_read_for_each_request() {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let client = vault.client();
     let good = fs::read_to_string(vault.token_file()).unwrap();
     write_private(&vault.token_file(), "hvs.no-such-token");
@@ -236,7 +236,7 @@ fn the_token_file_is_read_for_each_request() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_vault_can_be_reached_over_a_unix_socket() {
     let vault = TestVault::start();
-    vault.make_kek("kek");
+    vault.create_kek("kek");
     let settings = VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,

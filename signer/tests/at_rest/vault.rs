@@ -102,7 +102,7 @@ impl TestVault {
     }
 
     /// Creates a key-encryption key (KEK), as an operator would.
-    pub(crate) fn make_kek(&self, name: &str) {
+    pub(crate) fn create_kek(&self, name: &str) {
         self.must("POST", &format!("transit/keys/{name}"), &json!({ "type": "aes256-gcm96" }));
     }
 

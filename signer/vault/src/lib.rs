@@ -19,12 +19,12 @@
 //!     namespace: None,
 //!     timeout: Duration::from_secs(3),
 //! })?;
-//! vault.make_wrapping_key("signer-1")?;
+//! vault.create_wrapping_key("signer-1")?;
 //! let data_key = Secret::new(vec![7; 32]);
 //! let wrapped = vault.encrypt("signer-1", b"key:1", &data_key)?;
 //! assert!(vault.decrypt("signer-1", b"key:1", &wrapped)? == data_key);
 //!
-//! let public_key = vault.make_ed25519("wallet-1")?;
+//! let public_key = vault.create_ed25519("wallet-1")?;
 //! let signature = vault.sign_ed25519("wallet-1", &public_key, b"a transaction")?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

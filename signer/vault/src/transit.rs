@@ -61,7 +61,7 @@ impl Vault {
     }
 
     /// Creates a non-exportable AES-256-GCM key. Idempotent.
-    pub fn make_wrapping_key(&self, name: &str) -> Result<(), VaultError> {
+    pub fn create_wrapping_key(&self, name: &str) -> Result<(), VaultError> {
         self.make(name, AES)?;
         self.check_wrapping_key(name)
     }
@@ -112,7 +112,7 @@ impl Vault {
     }
 
     /// Creates a non-exportable Ed25519 key and returns its public key. Idempotent.
-    pub fn make_ed25519(&self, name: &str) -> Result<[u8; 32], VaultError> {
+    pub fn create_ed25519(&self, name: &str) -> Result<[u8; 32], VaultError> {
         self.make(name, ED25519)?;
         self.ed25519(name)
     }

@@ -155,9 +155,9 @@ fn directory() -> tempfile::TempDir {
 fn survives_every_fault<S: Scenario>() {
     let calls = simulate(complete::<S>(None));
     assert!(calls > 3, "{calls} calls");
-    let has_every_fault = !S::IS_SLOW && (repetitions::wants_all() || calls <= FEW_CALLS);
+    let has_every_fault = !S::IS_SLOW && (repetitions::is_exhaustive() || calls <= FEW_CALLS);
     let runs = if S::IS_SLOW { MAX_SLOW_RUNS } else { MAX_RUNS };
-    let step = if repetitions::wants_all() { 1 } else { calls.div_ceil(runs) };
+    let step = if repetitions::is_exhaustive() { 1 } else { calls.div_ceil(runs) };
     for (run, call) in (0..calls).step_by(step).enumerate() {
         for (number, fault) in FAULTS.into_iter().enumerate() {
             if has_every_fault || number == run % FAULTS.len() {

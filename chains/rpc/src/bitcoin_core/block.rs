@@ -46,7 +46,11 @@ impl Block {
     }
 
     /// Reduces the block to its nonzero outputs that pay our addresses.
-    pub(super) fn payments_to_us(self, chain: &Chain, is_ours: IsOurs<'_>) -> port::ScannedBlock {
+    pub(super) fn incoming_payments(
+        self,
+        chain: &Chain,
+        is_ours: IsOurs<'_>,
+    ) -> port::ScannedBlock {
         let mut arrivals = Vec::new();
         let hogex = self.hogex().map(|transaction| transaction.id.clone());
         for (number, transaction) in self.transactions.iter().enumerate() {

@@ -159,7 +159,7 @@ impl ChainNode for BitcoinNode {
             let block = Self::block(self, &hash).await?.filter(|block| block.height == height);
             let Some(mut block) = block else { return Ok(None) };
             transaction::resolve_source_addresses(self, &mut block, &mut *is_ours).await?;
-            Ok(Some(block.payments_to_us(self.chain, is_ours)))
+            Ok(Some(block.incoming_payments(self.chain, is_ours)))
         })
     }
 

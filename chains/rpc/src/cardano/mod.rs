@@ -143,7 +143,7 @@ impl ChainNode for CardanoNode {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.payments_to_us(height, tokens, is_ours))
+        Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
     fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {

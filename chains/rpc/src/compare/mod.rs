@@ -136,7 +136,10 @@ impl WalletScan {
         let mut balances = Vec::new();
         for (id, mut funds) in recorded {
             let held = by_wallet.get(&id).map(Vec::as_slice).unwrap_or_default();
-            for outpoint in spent_by_us(log, node.as_ref(), id, &funds, held, block.height).await? {
+            for outpoint in
+                spent_by_own_transactions(log, node.as_ref(), id, &funds, held, block.height)
+                    .await?
+            {
                 funds.mark_spent(&outpoint);
             }
             balances.extend(funds.compare(id, held, required, &block, |outpoint| {
@@ -158,7 +161,7 @@ impl WalletScan {
 ///
 /// Having signed a transaction that spends the UTXO isn't enough, because an attacker may have
 /// spent it first. The node must have one of the transfer's attempts, in its mempool or in a block.
-async fn spent_by_us(
+async fn spent_by_own_transactions(
     log: &impl ReadState,
     node: &dyn ChainNode,
     wallet: WalletId,
@@ -201,7 +204,7 @@ fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
 }
 
 /// Returns the attempts of the network's open transfers, except those in `booked`. Empty on UTXO
-/// networks, where [`spent_by_us`] accounts for each UTXO individually.
+/// networks, where [`spent_by_own_transactions`] accounts for each UTXO individually.
 fn unbooked_transfers(
     state: &State,
     network: Network,

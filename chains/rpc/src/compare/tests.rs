@@ -214,7 +214,9 @@ async fn gap_after_scan(
         ("getblock", json!({ "hash": genesis, "height": 0, "confirmations": 1, "tx": [] })),
     ];
     let node = connect(LTC.network(), serve(responses).await).unwrap();
-    for outpoint in spent_by_us(log, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap() {
+    for outpoint in
+        spent_by_own_transactions(log, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap()
+    {
         recorded.mark_spent(&outpoint);
     }
     log.compare(&recorded, held).gap()

@@ -121,7 +121,7 @@ impl EthereumNode {
         Ok(())
     }
 
-    /// See [`ChainNode::tokens_taken`](crate::ChainNode::tokens_taken).
+    /// See [`ChainNode::tokens_spent`](crate::ChainNode::tokens_spent).
     pub(super) async fn tokens_spent_by_call(
         &self,
         caller: &Address,

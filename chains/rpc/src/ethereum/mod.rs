@@ -143,7 +143,7 @@ impl EthereumNode {
 
     /// Fetches the block at `height` and extracts its payments to our addresses. Returns `None` if
     /// the block or one of its receipts is missing, because the node is behind or a reorg occurred.
-    async fn payments_to_us(
+    async fn incoming_payments(
         &self,
         height: u64,
         tokens: &Tokens,
@@ -278,7 +278,7 @@ impl ChainNode for EthereumNode {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<port::ScannedBlock>> {
-        Box::pin(self.payments_to_us(height, tokens, is_ours))
+        Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
     fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
@@ -296,8 +296,8 @@ impl ChainNode for EthereumNode {
         })
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(token::why_unsupported(self, token))
+    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
+        Box::pin(token::unsupported_reason(self, token))
     }
 
     fn estimate<'a>(
@@ -318,7 +318,7 @@ impl ChainNode for EthereumNode {
         Box::pin(self.simulate_intent(caller, intent, tokens))
     }
 
-    fn tokens_taken<'a>(
+    fn tokens_spent<'a>(
         &'a self,
         caller: &'a Address,
         id: &'a Txid,

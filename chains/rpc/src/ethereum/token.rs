@@ -167,8 +167,8 @@ pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid
     }
 }
 
-/// See [`ChainNode::why_unsupported`](crate::ChainNode::why_unsupported).
-pub(super) async fn why_unsupported(
+/// See [`ChainNode::unsupported_reason`](crate::ChainNode::unsupported_reason).
+pub(super) async fn unsupported_reason(
     node: &EthereumNode,
     token: &Token,
 ) -> Result<Option<&'static str>, NodeError> {

@@ -101,8 +101,9 @@ impl LightningNode {
         let body = json!(InvoiceRequest { to: to.clone(), amount }).to_string().into_bytes();
         let invoice: CreatedInvoice = self.post(METHOD, "application/json", body).await?;
         let read = chains::payable(self.network, &invoice.invoice);
-        let asks = read.map_err(|error| self.rpc.malformed(METHOD, &error.to_string()))?.asks;
-        match asks {
+        let requested_payment =
+            read.map_err(|error| self.rpc.malformed(METHOD, &error.to_string()))?.requested_payment;
+        match requested_payment {
             Some((request, invoiced)) if invoiced == amount => Ok(request),
             _ => Err(self.rpc.malformed(METHOD, "its invoice is for another amount")),
         }

@@ -179,7 +179,7 @@ impl SolanaNode {
             let charges_transfer_fee =
                 mint.as_ref().is_some_and(|mint| mint.charges_transfer_fee(slot));
             let why = charges_transfer_fee.then_some("its issuer keeps a part of each payment now");
-            if let Some(why) = why.or_else(|| why_unsupported(mint.as_ref())) {
+            if let Some(why) = why.or_else(|| unsupported_reason(mint.as_ref())) {
                 return Ok(Estimate::Fails { reason: format!("the token isn't supported: {why}") });
             }
         }
@@ -198,18 +198,18 @@ impl SolanaNode {
         tokens: &Tokens,
     ) -> Result<bool, NodeError> {
         let token_accounts =
-            [from, &payment.to].into_iter().flat_map(|owner| self.places(owner, tokens));
+            [from, &payment.to].into_iter().flat_map(|owner| self.asset_accounts(owner, tokens));
         let paid = token_accounts.filter(|(_, asset, _)| *asset == payment.asset);
-        let places: Vec<_> = paid.map(|(_, _, place)| place).collect();
-        let (_, accounts) = self.accounts(&places).await?;
+        let asset_accounts: Vec<_> = paid.map(|(_, _, place)| place).collect();
+        let (_, accounts) = self.accounts(&asset_accounts).await?;
         Ok(accounts.iter().flatten().any(Account::is_frozen))
     }
 
-    pub(super) async fn why_unsupported(
+    pub(super) async fn unsupported_reason(
         &self,
         mint: &Address,
     ) -> Result<Option<&'static str>, NodeError> {
-        Ok(why_unsupported(self.account(mint).await?.as_ref()))
+        Ok(unsupported_reason(self.account(mint).await?.as_ref()))
     }
 
     /// Drops deposits of tokens with an unsupported extension. Reconciliation later reports them as
@@ -223,7 +223,7 @@ impl SolanaNode {
         let arrived: BTreeSet<Asset> = arrivals.iter().map(|arrival| arrival.asset).collect();
         for asset in arrived {
             let Some(token) = tokens.get(asset) else { continue };
-            let Some(why) = self.why_unsupported(token.id.contract()).await? else { continue };
+            let Some(why) = self.unsupported_reason(token.id.contract()).await? else { continue };
             tracing::error!(%asset, why, "deposits of this token are not credited");
             arrivals.retain(|arrival| arrival.asset != asset);
             ignored.insert(token.id.contract().clone());
@@ -238,13 +238,13 @@ impl SolanaNode {
     ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
         let wanted: Vec<_> =
-            addresses.iter().flat_map(|owner| self.places(owner, tokens)).collect();
+            addresses.iter().flat_map(|owner| self.asset_accounts(owner, tokens)).collect();
         let mut height = self.last_slot().await?;
         let mut held = Vec::new();
         for (number, part) in wanted.chunks(MAX_ACCOUNTS).enumerate() {
             self.progress.set(number.saturating_mul(MAX_ACCOUNTS), wanted.len());
-            let places: Vec<_> = part.iter().map(|(_, _, place)| place.clone()).collect();
-            let (slot, accounts) = self.accounts(&places).await?;
+            let asset_accounts: Vec<_> = part.iter().map(|(_, _, place)| place.clone()).collect();
+            let (slot, accounts) = self.accounts(&asset_accounts).await?;
             height = slot;
             for ((address, asset, _), account) in part.iter().zip(accounts) {
                 let amount = account.and_then(|account| {
@@ -261,7 +261,7 @@ impl SolanaNode {
 
     /// Returns `(owner, asset, account address)` for the accounts that hold an owner's SOL and each
     /// token.
-    fn places(&self, owner: &Address, tokens: &Tokens) -> Vec<(Address, Asset, Address)> {
+    fn asset_accounts(&self, owner: &Address, tokens: &Tokens) -> Vec<(Address, Asset, Address)> {
         let native = (owner.clone(), self.network.native_asset(), owner.clone());
         let of_token = tokens.on(self.network).filter_map(|(asset, token)| {
             let (program, mint) = mint_of(self.network, token)?;
@@ -273,7 +273,7 @@ impl SolanaNode {
     }
 }
 
-fn why_unsupported(mint: Option<&Account>) -> Option<&'static str> {
+fn unsupported_reason(mint: Option<&Account>) -> Option<&'static str> {
     let Some(mint) = mint else { return Some("it has no mint") };
     if is(&mint.owner, &program::TOKEN_2022) { mint.unsupported() } else { None }
 }

@@ -154,7 +154,7 @@ impl SolanaNode {
     }
 
     /// Fetches the block at this slot and extracts its payments to our addresses.
-    pub(super) async fn payments_to_us(
+    pub(super) async fn incoming_payments(
         &self,
         height: u64,
         tokens: &Tokens,

@@ -244,7 +244,7 @@ impl ChainNode for SolanaNode {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.payments_to_us(height, tokens, is_ours))
+        Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
     fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
@@ -255,8 +255,8 @@ impl ChainNode for SolanaNode {
         Box::pin(self.is_program_owned(account))
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(Self::why_unsupported(self, token.id.contract()))
+    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
+        Box::pin(Self::unsupported_reason(self, token.id.contract()))
     }
 
     fn estimate<'a>(

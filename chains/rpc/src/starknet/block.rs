@@ -85,7 +85,7 @@ struct WithReceipt {
 
 /// A decoded `Transfer` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Moved {
+struct TransferEvent {
     token: Felt,
     from: Felt,
     to: Felt,
@@ -114,12 +114,13 @@ impl Event {
 
     /// Decodes a fungible `Transfer` event. `None` for other events, NFT transfers, and amounts
     /// above 128 bits. Older contracts put the addresses in the data rather than the keys.
-    fn moved(&self) -> Option<Moved> {
+    fn moved(&self) -> Option<TransferEvent> {
         let (_, rest) = self.keys.split_first()?;
         let values = [rest, self.data.as_slice()].concat();
         let [from, to, low, high] = *values.as_slice() else { return None };
         let is_amount = !self.data.is_empty() && high == Felt([0; 32]);
-        let moved = Moved { token: self.from_address, from, to, amount: Amount::new(low.units()?) };
+        let moved =
+            TransferEvent { token: self.from_address, from, to, amount: Amount::new(low.units()?) };
         (self.is_transfer() && is_amount).then_some(moved)
     }
 }
@@ -136,7 +137,7 @@ impl Sent {
         let own_movements = moved.filter(|movement| {
             movement.token == token && Some(movement.from) == self.sender_address
         });
-        let mut own_movements: Vec<Moved> = own_movements.collect();
+        let mut own_movements: Vec<TransferEvent> = own_movements.collect();
         // The last event is the network fee, which is paid in STRK. With an empty token list,
         // `asset_of` recognizes only STRK.
         let is_strk = asset_of(&Tokens::default(), network, &token.0).is_some();
@@ -160,7 +161,7 @@ impl StarknetNode {
 
     /// Extracts the payments to our addresses from the block at `height`. Fetches the whole block,
     /// because on some nodes an event query temporarily returns nothing for it.
-    pub(super) async fn payments_to_us(
+    pub(super) async fn incoming_payments(
         &self,
         height: u64,
         tokens: &Tokens,
@@ -176,7 +177,7 @@ impl StarknetNode {
             let transfers = receipt.events.iter().filter(|event| event.is_transfer());
             for (number, event) in transfers.enumerate() {
                 let moved = event.moved().filter(|moved| !moved.amount.is_zero());
-                let Some(Moved { token, from, to, amount }) = moved else { continue };
+                let Some(TransferEvent { token, from, to, amount }) = moved else { continue };
                 let Some(to) = encode(&to.0).ok().filter(|to| (payments.is_ours)(to)) else {
                     continue;
                 };
@@ -301,7 +302,7 @@ mod tests {
             word[31] = last;
             Felt(word)
         });
-        let moved = Some(Moved { token, from, to, amount: Amount::new(9) });
+        let moved = Some(TransferEvent { token, from, to, amount: Amount::new(9) });
         for (keys, data, expected) in [
             (&[name, "0x1", "0x2"][..], &["0x9", "0x0"][..], moved),
             (&[name], &["0x1", "0x2", "0x9", "0x0"], moved),

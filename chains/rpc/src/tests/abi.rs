@@ -187,7 +187,7 @@ async fn each_kind_of_rebasing_token_is_detected() {
     for selector in ["f5eb42dc", "1da24f3e", "f9854bfc", "ce7c2ac2"] {
         let responses = evm_call(&format!("{selector}{}", words(&[1])), &words(&[0]));
         let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
-        let reason = node.why_unsupported(tokens.get(asset).unwrap()).await.unwrap();
+        let reason = node.unsupported_reason(tokens.get(asset).unwrap()).await.unwrap();
         assert!(reason.is_some(), "{selector}");
     }
 }

@@ -201,7 +201,7 @@ impl TronNode {
     }
 
     /// Fetches the final block at `height` and extracts its payments to our addresses.
-    pub(super) async fn payments_to_us(
+    pub(super) async fn incoming_payments(
         &self,
         height: u64,
         tokens: &Tokens,

@@ -89,7 +89,7 @@ impl ChainNode for TronNode {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.payments_to_us(height, tokens, is_ours))
+        Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
     fn finalized_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
@@ -118,7 +118,7 @@ impl ChainNode for TronNode {
         Box::pin(self.is_contract(account))
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
+    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(self.detect_rebasing(token.id.contract()))
     }
 

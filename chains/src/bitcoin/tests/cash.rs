@@ -280,7 +280,7 @@ proptest! {
         let unsigned = wallet.build(to, amount, &plan);
         let decoded = wallet.read(&unsigned);
         let intent = wallet.intent(to, amount, u64::MAX);
-        prop_assert_eq!((decoded.payments, decoded.cost), (vec![super::wanted(&intent)], plan.fee));
+        prop_assert_eq!((decoded.payments, decoded.cost), (vec![super::expected_payment(&intent)], plan.fee));
         let signed = unsigned.assemble(&wallet.sign(&unsigned)).unwrap();
         let view = decode_signed(wallet.chain, signed.raw.as_slice()).unwrap();
         prop_assert_eq!(view.id, signed.id);

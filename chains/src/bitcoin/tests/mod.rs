@@ -139,7 +139,7 @@ pub(crate) fn request<'a>(
 }
 
 /// Returns the payment that a transaction for `intent` must decode to.
-pub(crate) fn wanted(intent: &Intent) -> Payment {
+pub(crate) fn expected_payment(intent: &Intent) -> Payment {
     Payment { asset: intent.asset, to: intent.destination.clone(), amount: intent.amount }
 }
 

@@ -63,7 +63,7 @@ proptest! {
         let bytes = unsigned.to_bytes();
         prop_assert_eq!(&UnsignedTx::parse(chain, bytes.as_slice()).unwrap(), &unsigned);
         let decoded = wallet.read(&unsigned);
-        prop_assert_eq!(decoded.payments, [super::wanted(&intent)]);
+        prop_assert_eq!(decoded.payments, [super::expected_payment(&intent)]);
         prop_assert_eq!(decoded.cost, plan.fee);
 
         let signed = unsigned.assemble(&wallet.sign(&unsigned)).unwrap();

@@ -178,7 +178,7 @@ fn an_output_to_a_deposit_address_of_the_wallet_is_a_payment() {
     let to = Destination::p2tr(&public_key(deposit(3))).unwrap();
     let plan = select(&request(wallet.chain, to, 60_000, &[utxo(1, 100_000)])).unwrap();
     let decoded = wallet.read(&wallet.build(to, 60_000, &plan));
-    assert_eq!(decoded.payments, [wanted(&wallet.intent(to, 60_000, 0))]);
+    assert_eq!(decoded.payments, [expected_payment(&wallet.intent(to, 60_000, 0))]);
 }
 
 #[test]

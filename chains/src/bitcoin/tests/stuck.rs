@@ -114,7 +114,10 @@ fn with_subtract_fee_a_replacement_takes_its_fee_from_the_payment() {
         assert!(after.cost > before.cost);
         for decoded in [&before, &after] {
             let arrives = intent.amount_after_fee(decoded.cost).unwrap();
-            assert_eq!(decoded.payments, [Payment { amount: arrives, ..super::wanted(&intent) }]);
+            assert_eq!(
+                decoded.payments,
+                [Payment { amount: arrives, ..super::expected_payment(&intent) }]
+            );
         }
         let change = |decoded: &DecodedTx| decoded.change.values().copied().collect::<Vec<_>>();
         assert_eq!(change(&before), change(&after));

@@ -33,7 +33,7 @@ impl Policy {
 
     /// Values `amount` at the latest price. Returns `None` if the price is missing or stale, the
     /// token is unknown, or the value overflows.
-    pub fn worth(
+    pub fn fiat_value(
         &self,
         asset: Asset,
         amount: Amount,

@@ -57,7 +57,7 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
         findings.push(LintFinding { rule: rule.id.clone(), kind, reason });
     };
     for rule in &policy.rules {
-        if let Some(reason) = why_never_applies(policy, rule) {
+        if let Some(reason) = inapplicable_reason(policy, rule) {
             add(rule, FindingKind::CanNeverFire, reason);
         }
         for reason in contradictions(policy, rule, groups) {
@@ -180,7 +180,7 @@ pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
 }
 
 /// Returns the reason why `rule` applies to no transfer that could pass, if that is so.
-fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<Reason> {
+fn inapplicable_reason(policy: &Policy, rule: &PolicyRule) -> Option<Reason> {
     let scope = &rule.scope;
     let scope_assets = assets(policy, scope);
     if scope_assets.is_empty() {
@@ -230,7 +230,7 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<Re
         });
         let other_requirements = other_approvals.flat_map(|(_, require)| require);
         let requirements = require.iter().chain(other_requirements);
-        if let Some(reason) = unmeetable(&Quorums::resolve(requirements, groups)) {
+        if let Some(reason) = unsatisfiable(&Quorums::resolve(requirements, groups)) {
             reasons.push(reason);
         }
     }
@@ -239,7 +239,7 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<Re
 
 /// Returns the reason why `quorums` can't be met, either at all or when one of their approvers is
 /// the initiator.
-fn unmeetable(quorums: &Quorums) -> Option<Reason> {
+fn unsatisfiable(quorums: &Quorums) -> Option<Reason> {
     if quorums.0.is_empty() {
         return None;
     }

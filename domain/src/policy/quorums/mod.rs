@@ -138,16 +138,16 @@ impl Quorums {
     /// Returns whether `approvers` reach every quorum, counting each user once. An empty list of
     /// quorums is never satisfied.
     pub fn satisfied_by(&self, approvers: &BTreeSet<UserId>) -> bool {
-        let seats: Vec<&BTreeSet<UserId>> = self
+        let slots: Vec<&BTreeSet<UserId>> = self
             .0
             .iter()
             .flat_map(|part| std::iter::repeat_n(&part.group, usize::from(part.approvals)))
             .collect();
         // Bipartite matching by Kuhn's algorithm, with one seat for each required approval.
-        let mut seated: BTreeMap<UserId, usize> = BTreeMap::new();
+        let mut assigned: BTreeMap<UserId, usize> = BTreeMap::new();
         let is_filled =
-            |seat| fill_seat(seat, &seats, approvers, &mut seated, &mut BTreeSet::new());
-        !seats.is_empty() && (0..seats.len()).all(is_filled)
+            |slot| assign_slot(slot, &slots, approvers, &mut assigned, &mut BTreeSet::new());
+        !slots.is_empty() && (0..slots.len()).all(is_filled)
     }
 
     /// Returns whether the quorums can be reached without the `absent` users, such as the initiator
@@ -157,26 +157,26 @@ impl Quorums {
     }
 }
 
-/// Searches for an augmenting path: assigns an approver to `seat`, moving already seated users to
+/// Searches for an augmenting path: assigns an approver to `slot`, moving already seated users to
 /// other seats if necessary. `tried` holds the users that this search has visited.
-fn fill_seat(
-    seat: usize,
-    seats: &[&BTreeSet<UserId>],
+fn assign_slot(
+    slot: usize,
+    slots: &[&BTreeSet<UserId>],
     approvers: &BTreeSet<UserId>,
-    seated: &mut BTreeMap<UserId, usize>,
+    assigned: &mut BTreeMap<UserId, usize>,
     tried: &mut BTreeSet<UserId>,
 ) -> bool {
-    let Some(group) = seats.get(seat) else { return false };
+    let Some(group) = slots.get(slot) else { return false };
     for user in group.intersection(approvers) {
         if !tried.insert(*user) {
             continue;
         }
-        let moved = match seated.get(user).copied() {
+        let moved = match assigned.get(user).copied() {
             None => true,
-            Some(other) => fill_seat(other, seats, approvers, seated, tried),
+            Some(other) => assign_slot(other, slots, approvers, assigned, tried),
         };
         if moved {
-            seated.insert(*user, seat);
+            assigned.insert(*user, slot);
             return true;
         }
     }

@@ -7,7 +7,7 @@ use super::{
     approvals::{check_requirements, describe, read_requirements, requires_at_least},
     prelude::*,
 };
-use crate::policy::{CENTS, format_amount, parse_amount, places};
+use crate::policy::{CENTS, decimal_places, format_amount, parse_amount};
 
 /// The maximum number of tiers in one rule.
 pub const MAX_TIERS: usize = 64;
@@ -135,7 +135,9 @@ impl RuleParameters for Tiers {
 
     fn read(text: TiersText, policy: &Policy) -> Result<Self, QuantityError> {
         let (measure, places) = match (text.asset, text.by_value) {
-            (Some(asset), None) => (Measure::AssetAmount(asset), places(&policy.tokens, asset)?),
+            (Some(asset), None) => {
+                (Measure::AssetAmount(asset), decimal_places(&policy.tokens, asset)?)
+            }
             (None, Some(true)) => (Measure::ReferenceValue, CENTS),
             _ => return Err(QuantityError::TierMeasure),
         };

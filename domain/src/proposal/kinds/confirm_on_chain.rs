@@ -55,7 +55,7 @@ impl ProposalAction for ConfirmOnChain {
                 deposit_facts(state, names, id).and(block_and_source_addresses(state, id))
             }
             AttestedFact::Discrepancy(id) => surplus_facts(state, names, id).unwrap_or_default(),
-            AttestedFact::Paid(id) => confirmed_payment(state, id),
+            AttestedFact::Paid(id) => describe_confirmation(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
                 describe_transfer(state, names, transfer).and(transactions(state, transfer))
             }
@@ -86,7 +86,7 @@ fn block_and_source_addresses(state: &State, id: DepositId) -> Message {
 }
 
 /// Shows the transaction, block and fee of a confirmed transfer.
-fn confirmed_payment(state: &State, id: TransferId) -> Message {
+fn describe_confirmation(state: &State, id: TransferId) -> Message {
     let Some(Transfer::Confirmed(payment)) = state.transfers.get(&id) else {
         return Message::default();
     };

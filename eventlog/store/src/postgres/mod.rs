@@ -41,12 +41,12 @@ use writer::WritingSession;
 #[derive(Clone)]
 pub struct PostgresLog {
     queue: AppendQueue,
-    reading: Reading,
+    reading: ReadHalf,
 }
 
 /// The read half of the log. Subscriptions hold only this, so they don't keep the write lock.
 #[derive(Clone)]
-struct Reading {
+struct ReadHalf {
     readers: Arc<Connections>,
     heads: watch::Receiver<Head>,
 }
@@ -71,7 +71,7 @@ impl PostgresLog {
         let (queue, heads) = response.await.unwrap_or_else(thread_ended)?;
         let queue = queue.with_thread(thread);
         let readers = Arc::new(Connections::open(&target, options, READER).await?);
-        Ok(Self { queue, reading: Reading { readers, heads } })
+        Ok(Self { queue, reading: ReadHalf { readers, heads } })
     }
 
     /// Validates the URL and the password file without connecting.
@@ -128,7 +128,7 @@ impl SplitLog for PostgresLog {
     }
 }
 
-impl ReadLog for Reading {
+impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }

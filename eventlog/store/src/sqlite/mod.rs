@@ -55,12 +55,12 @@ impl From<ReadOnlyError> for OpenError {
 #[derive(Clone)]
 pub struct SqliteLog {
     queue: AppendQueue,
-    reading: Reading,
+    reading: ReadHalf,
 }
 
 /// The read half of the log. Subscriptions hold only this, so they don't keep the write lock.
 #[derive(Clone)]
-struct Reading {
+struct ReadHalf {
     pool: Arc<Pool>,
     newest: Arc<NewestEntries>,
     heads: watch::Receiver<Head>,
@@ -70,7 +70,7 @@ struct Reading {
 struct Pool {
     connections: Vec<Mutex<Connection>>,
     /// A round-robin counter that picks the connection to wait for when all are busy.
-    turn: AtomicUsize,
+    next_connection: AtomicUsize,
 }
 
 impl SqliteLog {
@@ -95,7 +95,7 @@ impl SqliteLog {
         sync_directory(path)?;
         let (sequencer, queue) = Sequencer::new(query::verified_tip(&db)?, options);
         let pool = Arc::new(Pool::open(path, options.readers)?);
-        let reading = Reading { pool, newest: Arc::default(), heads: sequencer.heads() };
+        let reading = ReadHalf { pool, newest: Arc::default(), heads: sequencer.heads() };
         let thread = spawn_thread(move || Committer::new(db, lock).run(sequencer))?;
         Ok(Self { queue: queue.with_thread(thread), reading })
     }
@@ -123,7 +123,7 @@ impl SplitLog for SqliteLog {
 }
 
 /// Reads block the caller's thread, because reading a page takes no longer than a thread handoff.
-impl ReadLog for Reading {
+impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
@@ -175,7 +175,7 @@ impl Pool {
     fn open(path: &Path, readers: usize) -> Result<Self, OpenError> {
         let connections = (0..readers.max(1)).map(|_| schema::reader(path).map(Mutex::new));
         let connections = connections.collect::<Result<_, _>>()?;
-        Ok(Self { connections, turn: AtomicUsize::new(0) })
+        Ok(Self { connections, next_connection: AtomicUsize::new(0) })
     }
 
     /// Runs `read` on the first free connection, or blocks on one if all are busy.
@@ -188,9 +188,10 @@ impl Pool {
         {
             return read(&free);
         }
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.connections.len();
+        let next_connection =
+            self.next_connection.fetch_add(1, Ordering::Relaxed) % self.connections.len();
         let missing = || ReadError::Unavailable { reason: "there are no readers".to_owned() };
-        let connection = self.connections.get(turn).ok_or_else(missing)?;
+        let connection = self.connections.get(next_connection).ok_or_else(missing)?;
         read(&connection.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -139,7 +139,7 @@ impl Disk {
     pub(crate) fn restart(&mut self, end: End, faults: Vec<Fault>) -> End {
         let end = self.down.take().unwrap_or(end);
         if end == End::PowerCut {
-            self.lose_what_was_not_synced();
+            self.drop_unsynced_writes();
         }
         self.start += 1;
         self.faults = faults;
@@ -149,7 +149,7 @@ impl Disk {
     }
 
     /// Simulates a power cut: unsynced removals, creations and writes each may or may not survive.
-    fn lose_what_was_not_synced(&mut self) {
+    fn drop_unsynced_writes(&mut self) {
         for (name, durable) in std::mem::take(&mut self.removed) {
             if !self.files.contains_key(&name) && self.random.once_in(2) {
                 let now = durable.clone();

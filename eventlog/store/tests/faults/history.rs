@@ -283,7 +283,7 @@ impl History {
     ) -> anyhow::Result<()> {
         let mut stopped = false;
         for (number, (append, response)) in appends.iter().zip(responses).enumerate() {
-            self.remember(append);
+            self.record_for_retry(append);
             self.report.appends += 1;
             match response {
                 Err(AppendError::Stopped { reason }) => {
@@ -301,7 +301,7 @@ impl History {
                 }
                 response => {
                     let expected = self.model.respond(append);
-                    if !Model::agrees(&expected, &response) {
+                    if !Model::matches_expected(&expected, &response) {
                         let key = &append.idempotency;
                         bail!("{key:?} must be {expected:?}, was {response:?}");
                     }
@@ -323,7 +323,7 @@ impl History {
     }
 
     /// Records an append that has an idempotency key, for later retries.
-    fn remember(&mut self, append: &Append) {
+    fn record_for_retry(&mut self, append: &Append) {
         if append.idempotency.is_some() && !self.model.keyed.contains(append) {
             self.model.keyed.push(append.clone());
         }
@@ -501,7 +501,7 @@ impl History {
         }
         // The witness has seen a larger tree, so it detects the truncation immediately. Check that
         // it still would if the log grew back to that size.
-        self.report.noticed_by_a_witness += 1;
+        self.report.detected_by_witness += 1;
         self.check_fork_is_detectable(&log, witnessed_head)
     }
 

@@ -122,7 +122,10 @@ impl Model {
     }
 
     /// Whether an actual response matches the prediction.
-    pub(crate) fn agrees(expected: &ExpectedResponse, got: &Result<Appended, AppendError>) -> bool {
+    pub(crate) fn matches_expected(
+        expected: &ExpectedResponse,
+        got: &Result<Appended, AppendError>,
+    ) -> bool {
         match (expected, got) {
             (ExpectedResponse::Appended(head), Ok(appended)) => appended.head == *head,
             (ExpectedResponse::Refused(expected), Err(got)) => expected == got,

@@ -38,7 +38,7 @@ pub(crate) struct Report {
     /// Logs that were valid after a lie but had lost their last entries.
     pub(crate) lies_cut_short: u64,
     /// Those truncated logs that were shorter than a tree head that a witness had seen.
-    pub(crate) noticed_by_a_witness: u64,
+    pub(crate) detected_by_witness: u64,
     pub(crate) lies_without_loss: u64,
 }
 
@@ -71,7 +71,7 @@ impl Report {
             ("appends without a response that were made", self.unknown_committed),
             ("appends without a response that were not", self.unknown_not_committed),
             ("lies found as corruption", self.lies_found_at_opening + self.lies_found_by_verifying),
-            ("lies found by a witness", self.noticed_by_a_witness),
+            ("lies found by a witness", self.detected_by_witness),
         ];
         for (what, times) in counted {
             assert!(times > 0, "no {what}");
@@ -102,7 +102,7 @@ impl Report {
         self.lies_found_by_verifying += other.lies_found_by_verifying;
         self.lies_found_by_appending += other.lies_found_by_appending;
         self.lies_cut_short += other.lies_cut_short;
-        self.noticed_by_a_witness += other.noticed_by_a_witness;
+        self.detected_by_witness += other.detected_by_witness;
         self.lies_without_loss += other.lies_without_loss;
     }
 }

@@ -29,7 +29,7 @@ const END_SESSIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE
 
 /// What to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Victim {
+enum KillTarget {
     Writer,
     /// The writer's database session. An in-flight commit loses its response, whether or not it
     /// succeeded.
@@ -59,12 +59,12 @@ async fn survives_kills(seed: u64) {
         let url = cluster.database();
         let mut acknowledged = Acknowledged::new();
         for round in 0..ROUNDS_PER_LOG {
-            let mut victims = vec![Victim::Writer];
+            let mut victims = vec![KillTarget::Writer];
             if random.once_in(8) {
-                victims.push(Victim::Session);
+                victims.push(KillTarget::Session);
             }
             if round % 12 == 6 {
-                victims.push(Victim::Server);
+                victims.push(KillTarget::Server);
             }
             for victim in victims {
                 let enough = usize::try_from(random.scaled(300)).unwrap();
@@ -79,7 +79,7 @@ async fn survives_kills(seed: u64) {
                     );
                 }
                 // After most writer kills, leave it to the next writer to reopen the log.
-                if random.index(4) == 0 || victim != Victim::Writer {
+                if random.index(4) == 0 || victim != KillTarget::Writer {
                     retry_requests(&url, &mut acknowledged).await;
                 }
             }
@@ -95,12 +95,12 @@ async fn survives_kills(seed: u64) {
 fn one_round(
     cluster: &Cluster,
     url: &str,
-    victim: Victim,
+    victim: KillTarget,
     enough: usize,
     random: &mut Random,
 ) -> Acknowledged {
     let mut writer = Writer::start(url, "writer");
-    if victim == Victim::Writer && random.once_in(5) {
+    if victim == KillTarget::Writer && random.once_in(5) {
         // The writer may not have opened the log yet.
         std::thread::sleep(Duration::from_micros(random.below(150_000)));
         writer.kill();
@@ -109,12 +109,12 @@ fn one_round(
     writer.wait_until_serving();
     writer.wait_for_acks(enough);
     match victim {
-        Victim::Writer => writer.kill(),
-        Victim::Session => {
+        KillTarget::Writer => writer.kill(),
+        KillTarget::Session => {
             cluster.sql(database(url), END_SESSIONS);
             writer.wait_until_stopped();
         }
-        Victim::Server => {
+        KillTarget::Server => {
             cluster.kill();
             writer.wait_until_stopped();
             cluster.restart();

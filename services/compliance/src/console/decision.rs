@@ -179,7 +179,7 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
 fn worth(state: &State, payment: &WaitingPayment, now: Timestamp) -> Option<String> {
     let policy = &state.governance.in_force().ok()?.policy;
     let valuation =
-        policy.worth(payment.details.asset, payment.details.amount, &state.prices, now)?;
+        policy.fiat_value(payment.details.asset, payment.details.amount, &state.prices, now)?;
     let currency = valuation.currency.to_string().to_uppercase();
     Some(format!("{} {currency}", value(valuation.value)))
 }

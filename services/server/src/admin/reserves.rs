@@ -113,7 +113,7 @@ fn hide(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let keys = log_keys(config)?;
     let mut owed = EpochClaims::default();
     let verified = walk(config, |before, recorded, _| {
-        owed.note(before, recorded);
+        owed.track(before, recorded);
         Ok(())
     })?;
     let governance = verified.state().governance.in_force()?;
@@ -167,7 +167,7 @@ impl ReservesExport {
         let mut owed = EpochClaims::default();
         let mut sealed_epoch = None;
         walk(config, |before, recorded, _| {
-            owed.note(before, recorded);
+            owed.track(before, recorded);
             // The seal is always the last event.
             if let Some((_, Event::Reserves(ReservesEvent::Sealed(sealed)))) =
                 recorded.events.last()

@@ -73,14 +73,14 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
         assert_eq!(checked.position().get(), position);
         let payload = Payload::parse(event["payload"].as_str().unwrap().as_bytes()).unwrap();
         assert_eq!(checked.elements(), payload.elements());
-        assert!(checked.is_whole());
+        assert!(checked.is_fully_disclosed());
         assert!(checked.checkpoint().cosigners().len() >= 4);
         // The first event can be shown without the others.
         let told = server.raw(&format!("/api/v1/receipts/{position}?event=1"), Some(&bob)).await;
         let receipt: Receipt = told.text().parse().unwrap();
         let first = receipt.verify(&policy).unwrap();
         assert_eq!(first.elements(), &payload.elements()[1..2]);
-        assert!(!first.is_whole());
+        assert!(!first.is_fully_disclosed());
     }
     assert!(witnesses.sizes().iter().all(|seen| *seen >= size), "{:?}", witnesses.sizes());
     server.stop().await;

@@ -41,7 +41,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     // All three participants encrypt their files with Vault, each with its own key.
     for (number, signer) in strongroom.signers.iter_mut().take(3).enumerate() {
         let key = format!("signer-{number}");
-        vault.make_kek(&key);
+        vault.create_kek(&key);
         signer.stop();
         signer.reseal(&format!("[sealing]\nvault_key = {key:?}\n{}", vault.table()));
         signer.start();

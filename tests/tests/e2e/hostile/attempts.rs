@@ -13,7 +13,7 @@ use strongroom_domain::{AddressPath, Amount, Branch, Bytes, Intent, Network, Spe
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{
     TestWallet,
-    wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, strange_address},
+    wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, unknown_address},
 };
 
 use super::catalog::assert_response;
@@ -62,7 +62,7 @@ fn on_utxos() -> Vec<(&'static str, Bent)> {
         }),
         ("utxos-another-destination", |c, i, utxo| {
             let other = |intent: &mut Intent| {
-                intent.destination = strange_address(Network::LITECOIN_REGTEST);
+                intent.destination = unknown_address(Network::LITECOIN_REGTEST);
             };
             (with_intent(c, i, utxo, other), FEE)
         }),

@@ -9,7 +9,7 @@ use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_bat
 use strongroom_domain_testkit::names::{OLA, any_failure, clock};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, strange_address},
+    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -67,7 +67,7 @@ fn a_batch_pays_exactly_its_members() {
     let wallet = cluster.create_wallet(NETWORK);
     let cases: [(&str, u128, Bend); 5] = [
         ("batch-pays-a-stranger", FEE, |withdrawals| {
-            withdrawals[1].destination = strange_address(NETWORK);
+            withdrawals[1].destination = unknown_address(NETWORK);
         }),
         ("batch-pays-one-of-two-equal-members", FEE, |withdrawals| withdrawals.truncate(1)),
         ("batch-moves-money-between-members", FEE, |withdrawals| {

@@ -18,7 +18,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{ETHER, GAS_PRICE, TransferRequest, strange_address},
+    wallet::{ETHER, GAS_PRICE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -94,7 +94,7 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
         policy
             .gas_station
             .insert(NETWORK, GasStation { account: wallet.account, max_fee, per_day, node: None });
-        let address = strange_address(NETWORK);
+        let address = unknown_address(NETWORK);
         let calls = vec![DEPOSIT.parse().unwrap()];
         policy.destinations.push(Destination {
             network: NETWORK,

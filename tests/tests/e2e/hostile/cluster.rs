@@ -147,7 +147,7 @@ impl Cluster {
         key
     }
 
-    fn make_key(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
+    fn generate_key(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
         match protocol.scheme() {
             KeyScheme::Multisig => panic!("a multisig key names its cosigners"),
             KeyScheme::Threshold => self.make_in_rounds(protocol, participants),
@@ -189,7 +189,7 @@ impl Cluster {
         participants: &[usize],
         signers: &[usize],
     ) -> TestWallet {
-        let key = self.make_key(protocol, participants);
+        let key = self.generate_key(protocol, participants);
         proves(self, key);
         self.wallet_for_key(key, network, signers)
     }

@@ -32,7 +32,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{TransferRequest, strange_address},
+    wallet::{TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -273,14 +273,14 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
         }),
         ("screening-list-without-entry-before", |f, _| {
             let (before, mut shown) = (f.head(), f.clone());
-            let listed = strange_address(Network::LITECOIN_REGTEST);
+            let listed = unknown_address(Network::LITECOIN_REGTEST);
             let left_out = read(&shown, |read| read.added = [listed].into());
             shown.run(Command::ReadList(left_out));
             let next = read(&shown, |_| ());
             write_list(f, before, next)
         }),
         ("screening-list-without-address", |f, _| {
-            let (before, listed) = (f.head(), strange_address(Network::LITECOIN_REGTEST));
+            let (before, listed) = (f.head(), unknown_address(Network::LITECOIN_REGTEST));
             let mut altered = read(f, |read| read.added = [listed].into());
             altered.added.clear();
             write_list(f, before, altered)

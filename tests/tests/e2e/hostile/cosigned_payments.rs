@@ -16,7 +16,7 @@ use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::wallet::{
-    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, MAX_FEE, point, strange_address,
+    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, MAX_FEE, point, unknown_address,
 };
 
 use super::catalog::{assert_response, nothing_more};
@@ -53,7 +53,7 @@ fn with_another_descriptor(s: &mut Shared, i: &Intent, instead: bool) -> (Bytes,
 fn on_both() -> Vec<(&'static str, Bent)> {
     vec![
         ("cosigners-another-destination", |s, i, utxo| {
-            other(s, i, utxo, |to| to.destination = strange_address(NETWORK))
+            other(s, i, utxo, |to| to.destination = unknown_address(NETWORK))
         }),
         ("cosigners-larger-amount", |s, i, utxo| {
             other(s, i, utxo, |to| to.amount = Amount::new(AMOUNT + 1))

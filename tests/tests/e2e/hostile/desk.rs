@@ -13,7 +13,7 @@ use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest,
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, UserId};
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, INITIATOR, clock};
 use strongroom_sandbox::deployment::Binaries;
-use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::unknown_address};
 use uuid::Uuid;
 
 use super::cluster::{Cluster, HSM};
@@ -86,7 +86,7 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     let shown = done(&desk(&cluster, HSM, &["address", "--wallet", &token, "--index", "0"], ""));
     assert!(shown.contains(hsm.deposit.as_str()), "{shown}");
 
-    let stranger = strange_address(Network::LITECOIN_REGTEST);
+    let stranger = unknown_address(Network::LITECOIN_REGTEST);
     for which in [["--index", "1"], ["--address", stranger.as_str()]] {
         let arguments = ["address", "--wallet", &id, which[0], which[1]];
         refused(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");

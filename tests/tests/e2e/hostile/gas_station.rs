@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{TestLedger, names::clock};
 use strongroom_signer_testkit::{
     TestWallet,
-    wallet::{DEPOSIT, ETHER, GAS_PRICE, strange_address},
+    wallet::{DEPOSIT, ETHER, GAS_PRICE, unknown_address},
 };
 use uuid::Uuid;
 
@@ -124,7 +124,7 @@ fn stops(
 fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
     let (mut cluster, wallet, deposit) = start();
     stops(&mut cluster, "gas-station-to-a-strangers-address", |_| {
-        requested(&wallet, CLIENT, strange_address(NETWORK))
+        requested(&wallet, CLIENT, unknown_address(NETWORK))
     });
     stops(&mut cluster, "gas-station-above-the-max-fee", |_| {
         let mut dear = sweep(&wallet);
@@ -169,7 +169,7 @@ fn authorized(
 #[test]
 fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let (mut cluster, wallet, _) = start();
-    let strange = strange_address(NETWORK);
+    let strange = unknown_address(NETWORK);
     let honest = sweep(&wallet);
     let pays = Intent { destination: strange, ..honest.intent.clone() };
     let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);

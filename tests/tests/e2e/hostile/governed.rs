@@ -26,7 +26,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{AMOUNT, FEE, TransferRequest, strange_address},
+    wallet::{AMOUNT, FEE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -114,7 +114,7 @@ pub(super) fn governed_by(
 ) -> (Cluster, TestWallet, Address) {
     let mut cluster = Cluster::start(time);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let second = strange_address(Network::LITECOIN_REGTEST);
+    let second = unknown_address(Network::LITECOIN_REGTEST);
     enlarge_board(&mut cluster.ledger);
     change_policy(&mut cluster.ledger, |policy| {
         limit(policy, &second);
@@ -228,7 +228,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-tightening-that-adds-destination", |f, _| {
             let mut policy = next(f);
-            let address = strange_address(Network::LITECOIN_REGTEST);
+            let address = unknown_address(Network::LITECOIN_REGTEST);
             policy.destinations[0].address = address;
             tightened(f, policy, OLA)
         }),
@@ -501,7 +501,7 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
     let lies: Vec<(&'static str, Lie)> = vec![
         again!("intent-amount", |intent, _| intent.amount = Amount::new(AMOUNT + 1)),
         again!("intent-destination", |intent, _| {
-            intent.destination = strange_address(Network::LITECOIN_REGTEST);
+            intent.destination = unknown_address(Network::LITECOIN_REGTEST);
         }),
         again!("intent-max-fee", |intent, _| intent.max_fee = Amount::new(1_000_000)),
         again!("intent-asset", |intent, _| intent.asset = Network::LITECOIN.native_asset()),

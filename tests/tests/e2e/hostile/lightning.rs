@@ -29,7 +29,7 @@ use strongroom_domain_testkit::{
     builders::withdrawal_intent,
     names::{INITIATOR, clock, label},
 };
-use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::unknown_address};
 use strongroom_store::{Append, AppendLog as _};
 use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
@@ -177,7 +177,7 @@ fn start() -> (Cluster, Node) {
     });
     let vault = cluster.create_wallet(BTC.network());
     let node = own_node(&mut cluster, vault.account);
-    let funding = strange_address(BTC.network());
+    let funding = unknown_address(BTC.network());
     change_policy(&mut cluster.ledger, |policy| rule_the_node(policy, &node, &vault, &funding));
     let address = node.deposit.clone();
     let path = AddressPath::OMNIBUS;
@@ -220,8 +220,8 @@ fn channel(node: &TestWallet, to: Address, amount: u128) -> InternalRequested {
 
 impl Node {
     fn paying(&self, invoice: &str) -> Intent {
-        let Payable { to, asks } = payable(NETWORK, invoice).unwrap();
-        let (payment_request, amount) = asks.unwrap();
+        let Payable { to, requested_payment } = payable(NETWORK, invoice).unwrap();
+        let (payment_request, amount) = requested_payment.unwrap();
         Intent { request: Some(payment_request), ..pays(&self.wallet, to, amount.units()) }
     }
 
@@ -370,7 +370,7 @@ fn signers_check_each_refill_and_channel_of_the_node() {
         let text = invoice(ledger.now, PEER, AMOUNT, 60);
         let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
         requested.intent.request =
-            payable(NETWORK, &text).unwrap().asks.map(|(request, _)| request);
+            payable(NETWORK, &text).unwrap().requested_payment.map(|(request, _)| request);
         ledger.force_internal_transfer(requested);
     });
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));

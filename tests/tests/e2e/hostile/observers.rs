@@ -32,7 +32,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{ETHER, GAS_PRICE, gas, strange_address},
+    wallet::{ETHER, GAS_PRICE, gas, unknown_address},
 };
 use uuid::Uuid;
 
@@ -60,7 +60,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     let mut cluster = Cluster::start(clock());
     change_policy(&mut cluster.ledger, |policy| {
         let network = Network::TRON;
-        let address = strange_address(network);
+        let address = unknown_address(network);
         let max_fee = MaxFee { asset: network.native_asset(), max: Amount::new(ETHER) };
         policy.destinations.push(Destination {
             network,
@@ -255,7 +255,7 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
             let deposit = see(ledger, new_deposit(ether));
             ledger.run(credit(deposit));
             let ending = HeldOutcome::Returned;
-            let to = strange_address(ether.network);
+            let to = unknown_address(ether.network);
             let subject = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) }.into();
             let proposal = ProposalId(Uuid::now_v7());
             let initiator = COMPLIANCE_OFFICER;

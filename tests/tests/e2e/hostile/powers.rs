@@ -32,7 +32,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
-    wallet::{FEE, MAX_FEE, TransferRequest, strange_address},
+    wallet::{FEE, MAX_FEE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -101,7 +101,7 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
     vec![
         question!("question-another-amount", |intent| intent.amount = Amount::new(1)),
         question!("question-another-destination", |intent| {
-            intent.destination = strange_address(Network::LITECOIN_REGTEST);
+            intent.destination = unknown_address(Network::LITECOIN_REGTEST);
         }),
         question!("question-another-max-fee", |intent| intent.max_fee = Amount::new(1)),
         question!("question-another-account", |intent| intent.account = AccountId(Uuid::now_v7())),
@@ -263,11 +263,11 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             written(f, before)
         }),
         ("power-strangers-address-as-a-clients", |f, c| {
-            derived(f, c, AddressPath::deposit(1), strange_address(c.network))
+            derived(f, c, AddressPath::deposit(1), unknown_address(c.network))
         }),
         ("power-strangers-address-for-change", |f, c| {
             let path = AddressPath { branch: Branch::Change, index: 1 };
-            derived(f, c, path, strange_address(c.network))
+            derived(f, c, path, unknown_address(c.network))
         }),
         ("power-address-of-another-path", |f, c| {
             derived(f, c, AddressPath::deposit(1), c.address(AddressPath::deposit(2)))

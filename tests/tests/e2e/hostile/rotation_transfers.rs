@@ -20,7 +20,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, strange_address},
+    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
@@ -175,7 +175,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let cases: [(&str, Change); 7] = [
         ("rotation-transfer-to-a-foreign-address", |rotation_transfer, _| {
-            rotation_transfer.intent.destination = strange_address(NETWORK);
+            rotation_transfer.intent.destination = unknown_address(NETWORK);
         }),
         ("rotation-transfer-to-another-wallet", |rotation_transfer, wallets| {
             rotation_transfer.intent.destination = wallets.other.address(CHANGE);
@@ -268,7 +268,7 @@ fn arriving(ledger: &TestLedger, confirmation: Command) -> UtxoAdded {
 fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let strange = strange_address(NETWORK);
+    let strange = unknown_address(NETWORK);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
     assert_response("rotation-transfer-whose-bytes-pay-a-stranger", &response);

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{
         AMOUNT, CHANGE, COIN, DEPOSIT, FEE, GAS_PRICE, MAX_FEE, TransferRequest, gas, point,
-        strange_address,
+        unknown_address,
     },
 };
 
@@ -68,7 +68,7 @@ fn replacements() -> Vec<(&'static str, Bent)> {
     vec![
         ("replacement-that-pays-elsewhere", |c, request, utxo| {
             let mut intent = request.intent.clone();
-            intent.destination = strange_address(Network::LITECOIN_REGTEST);
+            intent.destination = unknown_address(Network::LITECOIN_REGTEST);
             (c.psbt(&intent, utxo, MORE), MORE)
         }),
         ("replacement-that-pays-more", |c, request, utxo| {

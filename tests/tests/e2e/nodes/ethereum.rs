@@ -41,7 +41,7 @@ async fn a_token_that_keeps_shares_is_recognized() {
     for (contract, is_refused) in [(shares, true), (coin, false)] {
         let id = format!("erc20:{contract}").parse().unwrap();
         let token = Token { id, decimals: 18, min_sweep: Amount::new(1), closed: false };
-        let why = ChainNode::why_unsupported(&client, &token).await.unwrap();
+        let why = ChainNode::unsupported_reason(&client, &token).await.unwrap();
         assert_eq!(why.is_some(), is_refused, "{contract}: {why:?}");
     }
 }

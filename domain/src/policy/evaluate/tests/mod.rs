@@ -53,7 +53,7 @@ fn an_amount_has_no_value_without_a_current_price() {
     let policy = policy([]);
     let mut input = TestTransfer::new();
     let worth = |input: &TestTransfer, at| {
-        let worth = policy.worth(LTC, Amount::new(150_000_000), &input.prices, at);
+        let worth = policy.fiat_value(LTC, Amount::new(150_000_000), &input.prices, at);
         worth.map(|priced| priced.value)
     };
     assert_eq!(worth(&input, input.at), None);

@@ -15,7 +15,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
 };
-use strongroom_domain_testkit::repetitions::wants_all;
+use strongroom_domain_testkit::repetitions::is_exhaustive;
 
 use super::cluster::Cluster;
 use super::rounds::ProtocolMessages;
@@ -57,7 +57,9 @@ fn strikes(rounds: u16, parts: usize) -> Vec<Strike> {
     let strikes =
         numbered.map(|(number, (round, moment))| Strike { victim: number % parts, round, moment });
     strikes
-        .filter(|strike| wants_all() || strike.round == rounds || strike.moment == Moment::After)
+        .filter(|strike| {
+            is_exhaustive() || strike.round == rounds || strike.moment == Moment::After
+        })
         .collect()
 }
 

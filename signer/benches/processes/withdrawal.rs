@@ -39,7 +39,7 @@ impl Cluster {
 
     /// Funds, requests and approves a payment, then stops it. This grows the log quickly, because
     /// nothing is signed.
-    pub(crate) fn add_stopped_payment(&mut self, wallet: &TestWallet) {
+    pub(crate) fn add_stopped_withdrawal(&mut self, wallet: &TestWallet) {
         wallet.fund(&mut self.ledger);
         let transfer = wallet.request_and_approve(&mut self.ledger).intent.transfer;
         let reason = "a long history".to_owned();
@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     /// Records the signed transaction and its confirmation.
-    pub(crate) fn confirm_payment(
+    pub(crate) fn confirm_withdrawal(
         &mut self,
         wallet: &TestWallet,
         request: &TransferRequest,

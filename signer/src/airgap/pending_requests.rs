@@ -1,6 +1,6 @@
 //! Derives the work for an offline signing session from the signer's own copy of the event log.
 //!
-//! No server can reach an air-gapped signer, so it computes its *duties*: the requests that the
+//! No server can reach an air-gapped signer, so it computes its pending requests: those that the
 //! server would send to it now. One of them is an *abstention*, by which a signer declares that it
 //! won't sign a transfer.
 //!
@@ -18,7 +18,7 @@ use strongroom_domain::{
 use crate::handlers::is_signature_logged;
 
 /// Returns the pending requests for signer `me`, in an order in which they can be executed.
-pub(crate) fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
+pub(crate) fn pending_requests(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
     let keys = state.keys.iter().flat_map(|(id, key)| key_requests(state, *id, key, me));
     let transfers = state.open_transfers.iter().flat_map(|id| match state.transfers.get(id) {
         Some(Transfer::Signing(attempts)) => transfer_requests(state, *id, attempts, me, now),
@@ -78,14 +78,14 @@ fn ceremony_requests(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<Signe
 /// Returns the requests for an active key: a probe that the signer can still use it, and any
 /// outstanding proof of possession or proof of reserves.
 fn active_key_requests(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
-    let mut duties = vec![SignerRequest::Probe { key }];
+    let mut pending_requests = vec![SignerRequest::Probe { key }];
     if !matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch) {
-        duties.push(round_request(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
+        pending_requests.push(round_request(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
     }
     if let Some(epoch) = unproven_epoch(state, active) {
-        duties.push(round_request(SessionPurpose::Reserves { key, epoch }, 1));
+        pending_requests.push(round_request(SessionPurpose::Reserves { key, epoch }, 1));
     }
-    duties
+    pending_requests
 }
 
 /// Returns the number of the open proof of reserves, if this key's wallet has yet to sign it.
@@ -126,14 +126,14 @@ fn transfer_requests(
     let ends_at =
         proposal.and_then(|proposal| proposal.votes()).map(|votes| votes.opened.approval_ends_at());
     let has_expired = ends_at.is_some_and(|ends_at| now >= ends_at);
-    let mut duties = Vec::new();
+    let mut pending_requests = Vec::new();
     if is_possible && !has_refused && !is_signature_logged(key, attempts, me) {
-        duties.push(SignerRequest::SignAlone { transfer, attempt: current.attempt });
+        pending_requests.push(SignerRequest::SignAlone { transfer, attempt: current.attempt });
     }
     // `returns` is set for a cancellation or a CPFP child of a signed transaction. Then only the
     // chain can end the transfer, and an abstention can't.
     if attempts.returns.is_none() && (has_expired || has_refused || !is_possible) {
-        duties.push(SignerRequest::Abstain { transfer });
+        pending_requests.push(SignerRequest::Abstain { transfer });
     }
-    duties
+    pending_requests
 }

@@ -1,6 +1,6 @@
 //! A bounded, thread-safe memoization cache for derived public keys.
 //!
-//! Processing one payment derives the same two or three keys about ten times.
+//! Processing one transfer derives the same two or three keys about ten times.
 
 use std::{
     collections::BTreeMap,

@@ -270,9 +270,9 @@ fn not_reserved(
     }
 }
 
-/// Rejects a batch cancellation that has no change output, because the members' next payments must
-/// spend that change (decision 0008). Otherwise a withheld attempt could still pay a member, and
-/// the other members' max fees would cover the loss.
+/// Rejects a batch cancellation that has no change output, because the members' next withdrawals
+/// must spend that change (decision 0008). Otherwise a withheld attempt could still pay a member,
+/// and the other members' max fees would cover the loss.
 fn check_leaves_change(
     attempts: &Attempts,
     takes: &BTreeMap<ConflictKey, Amount>,

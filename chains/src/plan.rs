@@ -151,9 +151,9 @@ pub struct Payer {
     pub total: AssetAmounts,
     /// The tokens that the current policy allows.
     pub tokens: Tokens,
-    /// Cancellations of the account's earlier payments. This payment must spend an output of each,
-    /// so if the server faked a cancellation, the payment is invalid and the recipient can't be
-    /// paid twice.
+    /// Cancellations of the account's earlier withdrawals. This withdrawal must spend an output of
+    /// each, so if the server faked a cancellation, the withdrawal is invalid and the recipient
+    /// can't be paid twice.
     pub spend_next: BTreeSet<Txid>,
 }
 
@@ -228,7 +228,7 @@ impl Payer {
     }
 }
 
-/// The UTXOs that a payment or sweep can spend.
+/// The UTXOs that a withdrawal or sweep can spend.
 pub(crate) struct Utxos<'a> {
     /// Confirmed UTXOs that no transfer has reserved.
     pub(crate) free: Vec<Utxo>,
@@ -247,7 +247,8 @@ impl<'a> Utxos<'a> {
         Ok(Self { free, needed: needed.collect() })
     }
 
-    /// Returns one free output of each transaction in `needed`. The payment must spend all of them.
+    /// Returns one free output of each transaction in `needed`. The transfer must spend all of
+    /// them.
     pub(crate) fn needed_utxos(&self) -> Result<Vec<Utxo>, PlanError> {
         let free_output = |id: &&Txid| {
             let utxo = self.free.iter().find(|utxo| utxo.outpoint.txid == **id).cloned();
@@ -332,7 +333,7 @@ pub struct PlannedTx {
 pub enum PlanError {
     /// A temporary obstacle. Retry later, for example once change has confirmed.
     NotYet(Reason),
-    /// The payment needs more UTXOs than one transaction can spend.
+    /// The transfer needs more UTXOs than one transaction can spend.
     TooLarge(Reason),
     /// Current fees exceed the max fee.
     AboveMaxFee(Reason),

@@ -221,8 +221,8 @@ pub struct Token {
     /// The smallest amount that a sweep or a rotation transfer moves, in base units. It must be
     /// worth the fee. For a collection, the minimum quantity of a single item.
     pub min_sweep: Amount,
-    /// Whether payments in this token are refused. Sweeps leave it behind, but deposits are still
-    /// credited.
+    /// Whether withdrawals in this token are refused. Sweeps leave it behind, but deposits are
+    /// still credited.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
 }

@@ -1,10 +1,10 @@
 //! Attestations: signed confirmations that the log's claims about a blockchain are true.
 //!
-//! Signers have no chain access, so they can't tell whether a deposit or a payment really happened.
-//! *Observers* close that gap: they are services run by independent operators, which compare the
-//! log with their own chain nodes and sign the facts that match. This module defines those facts
-//! and tracks who has attested to each. `decision/observers.rs` decides how many attestations are
-//! required.
+//! Signers have no chain access, so they can't tell whether a deposit or a transfer really
+//! happened. *Observers* close that gap: they are services run by independent operators, which
+//! compare the log with their own chain nodes and sign the facts that match. This module defines
+//! those facts and tracks who has attested to each. `decision/observers.rs` decides how many
+//! attestations are required.
 
 pub use crate::reconciliation::Observed;
 use crate::{

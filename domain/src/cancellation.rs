@@ -2,8 +2,8 @@
 //!
 //! A *cancellation* double-spends a payment's UTXOs back to the wallet, and the account is then
 //! refunded. But signers have no chain access, so they can't tell whether the payment confirmed
-//! instead. The account's next payments must therefore spend an output of the cancellation, which
-//! makes them invalid if it never confirmed.
+//! instead. The account's next withdrawals must therefore spend an output of the cancellation,
+//! which makes them invalid if it never confirmed.
 //!
 //! The requirement passes to the change of whichever transaction spends those outputs. It ends when
 //! the account has paid out as much as it was refunded, or when no change is left. This works only
@@ -22,10 +22,10 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For each account, the transactions whose outputs its next payment must spend.
+/// For each account, the transactions whose outputs its next withdrawal must spend.
 ///
-/// If another account's payment spends those outputs, that payment's transaction replaces them
-/// here.
+/// If another account's withdrawal spends those outputs, that withdrawal's transaction replaces
+/// them here.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cancellations(BTreeMap<AccountId, BTreeMap<Txid, Returned>>);
 
@@ -175,11 +175,11 @@ impl Cancellations {
             });
             if let Some(outcome) = new.accounts.get(account) {
                 let left = amount.saturating_add(outcome.undone).checked_sub(outcome.paid);
-                // A remainder up to the max fee isn't worth a separate payment, so stop tracking
+                // A remainder up to the max fee isn't worth a separate withdrawal, so stop tracking
                 // it.
                 let left = left.filter(|left| *left > outcome.max_fee);
-                // If two payments were canceled in a row, at most one of them took effect, so the
-                // larger amount covers both.
+                // If two withdrawals were canceled in a row, at most one of them took effect, so
+                // the larger amount covers both.
                 amount = left.unwrap_or_default().max(outcome.returned);
             }
             if let Some(wallet) = new.wallet.filter(|_| !amount.is_zero()) {
@@ -189,7 +189,7 @@ impl Cancellations {
         });
     }
 
-    /// Returns the transactions of which the account's next payment from `wallet` must spend an
+    /// Returns the transactions of which the account's next withdrawal from `wallet` must spend an
     /// output each.
     pub fn required_parents(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
         let returned_by = self.0.get(&account).into_iter().flatten();
@@ -211,7 +211,7 @@ fn refunds_to_spend(state: &State, account: AccountId) -> Vec<Returned> {
     outputs.copied().filter(|returned| !is_retired(returned.wallet)).collect()
 }
 
-/// Refuses a payment if the outputs that the account must spend first are all in other wallets.
+/// Refuses a withdrawal if the outputs that the account must spend first are all in other wallets.
 pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let outputs = refunds_to_spend(state, intent.account);
     let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
@@ -221,7 +221,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
     ErrorCode::Cancellation.refuse(reasons::refund_in_other_wallet(*other))
 }
 
-/// Refuses a payment's first attempt unless it spends an output of each transaction in
+/// Refuses a withdrawal's first attempt unless it spends an output of each transaction in
 /// [`Cancellations::required_parents`].
 pub(crate) fn check_utxos(
     state: &State,
@@ -240,8 +240,8 @@ pub(crate) fn check_utxos(
 
 /// Refuses a book transfer of funds that a cancellation refunded.
 ///
-/// The receiving account would not have to spend the cancellation's outputs, so its payments would
-/// be valid even if the cancellation was falsely reported.
+/// The receiving account would not have to spend the cancellation's outputs, so its withdrawals
+/// would be valid even if the cancellation was falsely reported.
 pub(crate) fn check_book_transfer(
     state: &State,
     account: AccountId,

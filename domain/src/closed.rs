@@ -1,7 +1,7 @@
 //! Prunes closed transfers, proposals and deposits from the in-memory state.
 //!
 //! Every reader of the log retains a closed item for a week, because background jobs retry their
-//! steps, and then prunes it. Memory use therefore doesn't grow with the number of past payments.
+//! steps, and then prunes it. Memory use therefore doesn't grow with the number of past transfers.
 //!
 //! A pruned ID can't be reused, because every new ID must be higher than all pruned ones. Honest
 //! callers are unaffected, since IDs start with a timestamp, like UUIDv7. Deposit IDs have no

@@ -291,7 +291,7 @@ pub enum Command {
     RevertDeposit { deposit: DepositId },
 
     // Freezes, prices and compliance.
-    /// A security officer freezes payments immediately.
+    /// A security officer freezes transfers immediately.
     Freeze(freeze::Set),
     /// Records a price from the policy's price source.
     QuotePrice(price::Quoted),

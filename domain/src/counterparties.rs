@@ -1,9 +1,9 @@
 //! The registry of counterparty VASPs (virtual asset service providers) with which we exchange
 //! Travel Rule messages.
 //!
-//! The Travel Rule requires both institutions to know a payment's originator and beneficiary before
-//! it is made. Compliance officers admit each counterparty through a proposal, and must review it
-//! periodically. The compliance server looks counterparties up by TLS key or by host.
+//! The Travel Rule requires both institutions to know a transfer's originator and beneficiary
+//! before it is made. Compliance officers admit each counterparty through a proposal, and must
+//! review it periodically. The compliance server looks counterparties up by TLS key or by host.
 
 use crate::{
     Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, event::events,

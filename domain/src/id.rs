@@ -67,7 +67,7 @@ ids! {
     KeyId,
     /// Identifies one `strongroom-signer` process and its data.
     SignerId,
-    /// Identifies a freeze: a security officer's stop on payments.
+    /// Identifies a freeze: a security officer's stop on transfers.
     FreezeId,
     /// Identifies a discrepancy that reconciliation found.
     DiscrepancyId,

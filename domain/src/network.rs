@@ -60,7 +60,7 @@ enum Costs {
     Uncapped,
 }
 
-/// The most realistic environment in which Strongroom's tests have made payments on a network
+/// The most realistic environment in which Strongroom's tests have made transfers on a network
 /// (docs/status.md).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Tested {

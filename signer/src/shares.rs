@@ -75,9 +75,9 @@ impl ShareName {
     /// name but a different encryption context, so it can't be mistaken for a share.
     ///
     /// The scalar is never used to sign, because a signer that lost its files may also have lost
-    /// its promises not to sign certain payments. It only lets the signer join a reshare that gives
-    /// all participants new shares. That also prevents a copy of the old share from being combined
-    /// with current ones.
+    /// its promises not to sign certain transfers. It only lets the signer join a reshare that
+    /// gives all participants new shares. That also prevents a copy of the old share from being
+    /// combined with current ones.
     pub fn store_restored(
         &self,
         sealer: &Sealer,

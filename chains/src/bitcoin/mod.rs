@@ -4,7 +4,7 @@
 //! differences of Bitcoin Cash are in `cash.rs`. The server and signers reach most of this through
 //! [`Bitcoin`], the [`ChainFamily`] implementation.
 //!
-//! A payment takes these steps: [`select`] UTXOs, [`build`] an [`UnsignedTx`] (both in
+//! A transfer takes these steps: [`select`] UTXOs, [`build`] an [`UnsignedTx`] (both in
 //! [`Planner::plan`](crate::Planner::plan)), [`check`](crate::check()) what it does, sign it, and
 //! [`assemble`](UnsignedTx::assemble) the signed transaction.
 

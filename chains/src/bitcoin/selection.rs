@@ -34,9 +34,9 @@ pub struct SelectionRequest<'a> {
     pub max_inputs: usize,
     /// Confirmed UTXOs that may be spent.
     pub utxos: &'a [Utxo],
-    /// UTXOs that must be spent. If an earlier payment from the account was canceled, these include
-    /// an output of the cancellation, so this payment is invalid if the earlier one confirmed after
-    /// all.
+    /// UTXOs that must be spent. If an earlier withdrawal from the account was canceled, these
+    /// include an output of the cancellation, so this withdrawal is invalid if the earlier one
+    /// confirmed after all.
     pub keep: &'a [Utxo],
 }
 

@@ -143,7 +143,7 @@ pub enum LedgerAccount {
 pub enum Purpose {
     /// A confirmed deposit was credited.
     Deposit,
-    /// A reorg reverted a confirmed deposit or payment.
+    /// A reorg reverted a confirmed deposit or transfer.
     Reversal,
     /// Part of a deposit or a book transfer repaid the client's overdraft.
     OverdraftCovered,

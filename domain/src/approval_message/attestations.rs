@@ -76,8 +76,8 @@ fn signed_by(
 }
 
 /// Describes the screened transfer or deposit in full, so that the signature covers more than its
-/// ID. Otherwise a compromised server could show the compliance server a harmless payment in a
-/// forged log, and reuse the result for a different payment with the same ID.
+/// ID. Otherwise a compromised server could show the compliance server a harmless withdrawal in a
+/// forged log, and reuse the result for a different withdrawal with the same ID.
 fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
         state

@@ -103,7 +103,7 @@ fn shared_lines(descriptions: &[Message]) -> Vec<&Phrase> {
     first.as_lines().iter().filter(is_shared).collect()
 }
 
-/// Returns the totals per asset: payments, max fees and book transfers.
+/// Returns the totals per asset: withdrawals, max fees and book transfers.
 fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
     let mut paid = AssetAmounts::new();
     let mut fees = AssetAmounts::new();

@@ -204,7 +204,7 @@ pub(super) fn authorized(
     })
 }
 
-/// Applies the checks of a standalone payment to a batch member, or to a call that needs an
+/// Applies the checks of a standalone withdrawal to a batch member, or to a call that needs an
 /// allowance: freezes, the time lock, the hold and the approval.
 ///
 /// The approval must not have expired at `valid_at`.

@@ -51,8 +51,8 @@ pub struct Allowance {
 impl Intent {
     /// Returns the token contract for which this call needs an allowance.
     ///
-    /// Returns `None` for a plain payment, for the native asset, and for a call to the token's own
-    /// contract.
+    /// Returns `None` for a plain withdrawal, for the native asset, and for a call to the token's
+    /// own contract.
     pub fn allowance_token<'a>(&self, tokens: &'a Tokens) -> Option<&'a Address> {
         self.call.as_ref()?;
         let contract = tokens.get(self.asset)?.id.contract();

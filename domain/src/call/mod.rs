@@ -2,7 +2,7 @@
 //!
 //! The policy's allowlist admits each function as a template ([`Function`]), and the user who
 //! initiates a call fills in its open values ([`Call`]). The contract may take the transfer's
-//! amount, so holds, limits and freezes apply as they do to any payment. This module validates
+//! amount, so holds, limits and freezes apply as they do to any withdrawal. This module validates
 //! templates and calls, and the `chains` crate encodes the calldata.
 
 mod allowance;

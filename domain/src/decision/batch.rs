@@ -139,7 +139,7 @@ pub(super) fn authorize(
     let intent = &formed.intent;
     let id = intent.transfer;
     let request = TransferRequest::from(formed);
-    // Apply the same checks as for a single payment's attempt, covering each member.
+    // Apply the same checks as for a single withdrawal's attempt, covering each member.
     freeze::check_request(state, &request, None)?;
     execution::check_attempt(state, intent, &attempt)?;
     signers::check_builds(state, &attempt.signers)?;
@@ -253,7 +253,8 @@ fn copy_to_members(
     shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
 }
 
-/// Returns the events that the member would have as a standalone payment, with `fee` as its share.
+/// Returns the events that the member would have as a standalone withdrawal, with `fee` as its
+/// share.
 ///
 /// Only the batch stores the transaction's bytes, because copies would grow quadratically with the
 /// batch's size.

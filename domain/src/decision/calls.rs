@@ -15,7 +15,7 @@ use crate::{
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
 };
 
-/// Checks a requested contract call. Plain payments pass.
+/// Checks a requested contract call. Plain withdrawals pass.
 pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
     let governance = state.governance.in_force()?;

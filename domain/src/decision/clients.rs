@@ -96,7 +96,7 @@ fn may_admit(policy: &Policy, status: &ClientStatus, at: Timestamp) -> bool {
     rules.classes.first() == Some(class) && latest.is_some_and(|latest| *review_by <= latest)
 }
 
-/// Refuses a payment for a client who isn't active in one of the policy's classes. Passes if the
+/// Refuses a withdrawal for a client who isn't active in one of the policy's classes. Passes if the
 /// policy defines none.
 pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusal> {
     let Some(rules) = rules(state.policy()?) else { return Ok(()) };

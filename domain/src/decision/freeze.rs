@@ -1,4 +1,4 @@
-//! Rules for freezes, which block payments from a wallet, for a client, to a destination, or
+//! Rules for freezes, which block transfers from a wallet, for a client, to a destination, or
 //! everywhere.
 //!
 //! A single security officer can set a freeze, but only a quorum can lift it. Signers repeat these
@@ -34,7 +34,7 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses a payment that a freeze covers, including one whose fee a frozen client would pay.
+/// Refuses a transfer that a freeze covers, including one whose fee a frozen client would pay.
 pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     // Freezing a token's contract must not prevent revoking the allowances for that token.
     if intent.amount.is_zero()

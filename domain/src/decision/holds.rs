@@ -83,7 +83,7 @@ pub(super) fn post(
     accounts_with_holds(state, &request.intent).into_iter().map(post).collect()
 }
 
-/// Reverses a payment that a reorg reverted, and puts the refunded amounts back on hold.
+/// Reverses a transfer that a reorg reverted, and puts the refunded amounts back on hold.
 pub(super) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     let request = &payment.attempts.request;
     let restore = |id| {

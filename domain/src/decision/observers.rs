@@ -141,7 +141,7 @@ fn ledger_balance_at(
 }
 
 /// Whether the address's balance depends on a transfer whose outcome only the server vouches for:
-/// an outgoing payment that was reverted or is not yet attested, or an incoming internal transfer
+/// an outgoing transfer that was reverted or is not yet attested, or an incoming internal transfer
 /// that is not yet confirmed.
 fn has_unverified_transfer(
     state: &State,

@@ -5,7 +5,7 @@
 //! is never in a channel. A client's Lightning deposit is *covered*: backed by bitcoin that the
 //! institution owns elsewhere, in the account that the policy names as the network's gas station.
 //!
-//! *Room* is how much more the node may receive. A *refill* is an on-chain payment to the node's
+//! *Room* is how much more the node may receive. A *refill* is an on-chain withdrawal to the node's
 //! funding address. The *gate* is the service that runs beside the node and reports its payments.
 
 use crate::{

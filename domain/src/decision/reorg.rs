@@ -1,6 +1,6 @@
 //! Decides what becomes of a confirmed transfer: a reorg reverts it, or it is finalized.
 //!
-//! Reverting restores the account holds and the wallet reservation that the payment consumed. They
+//! Reverting restores the account holds and the wallet reservation that the transfer consumed. They
 //! stay reserved until the chain has again settled which of the transfer's transactions takes
 //! effect.
 
@@ -13,7 +13,7 @@ use crate::{
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
 
-/// Reverts a confirmed payment whose block the server reports is no longer on the chain.
+/// Reverts a confirmed transfer whose block the server reports is no longer on the chain.
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
@@ -26,7 +26,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
         .and(internal_transfers::undo(state, payment)?))
 }
 
-/// Restores the wallet's reservation of the UTXOs, or the nonce and balance, that the payment
+/// Restores the wallet's reservation of the UTXOs, or the nonce and balance, that the transfer
 /// spent.
 fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedTransfer) -> DecisionResult {
     let not_reserved = || Refusal::new(ErrorCode::WalletReserved, reasons::reservation_not_found());
@@ -50,7 +50,7 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     payment.change.iter().cloned().map(remove).collect()
 }
 
-/// Records that the payment is buried too deep for a reorg to be expected.
+/// Records that the transfer is buried too deep for a reorg to be expected.
 ///
 /// Finalizing prunes the transaction from the state, so observers must have attested it first.
 /// Otherwise a false confirmation would leave no trace.

@@ -4,7 +4,8 @@
 //! Most checks are performed by the *compliance server*, a separate service that signs its results.
 //! A quorum of compliance officers can clear a check manually. Sanctions lists are different: they
 //! are stored in the log, so signers and auditors check them directly, and no approval can allow a
-//! payment to a listed address. In this file, *listed* means on such a list, not on the allowlist.
+//! withdrawal to a listed address. In this file, *listed* means on such a list, not on the
+//! allowlist.
 
 use super::{
     DecisionResult, accounts, clients, decide_on, deposits, execution,

@@ -1,4 +1,5 @@
-//! Freezes: emergency stops on the payments of a wallet, client or destination, or on all payments.
+//! Freezes: emergency stops on the transfers of a wallet, client or destination, or on all
+//! transfers.
 //!
 //! A single security officer can set a freeze with immediate effect, but only a quorum can lift it.
 //! Decisions consult [`Freezes`] when a transfer is requested and again for each attempt. A freeze
@@ -21,7 +22,7 @@ events! {
     pub struct Set = "freeze.set" {
         /// The new freeze's ID, which is never reused.
         pub freeze: FreezeId,
-        /// The payments that it blocks.
+        /// The transfers that it blocks.
         pub scope: FreezeScope,
         /// The security officer who set it.
         pub user: UserId,
@@ -29,7 +30,7 @@ events! {
         pub reason: String,
     }
 
-    /// A quorum lifted a freeze. Its payments resume unless another freeze covers them.
+    /// A quorum lifted a freeze. Its transfers resume unless another freeze covers them.
     pub struct Lifted = "freeze.lifted" {
         /// The freeze that was lifted.
         pub freeze: FreezeId,
@@ -38,22 +39,22 @@ events! {
     }
 }
 
-/// The set of payments that a freeze blocks.
+/// The set of transfers that a freeze blocks.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FreezeScope {
-    /// All payments from this wallet.
+    /// All transfers from this wallet.
     Wallet(WalletId),
-    /// All payments from this client's accounts.
+    /// All transfers from this client's accounts.
     Client(ClientId),
-    /// All payments to this address.
+    /// All transfers to this address.
     Destination {
         /// The network that the address is on.
         network: Network,
         /// The address, in canonical form.
         address: Address,
     },
-    /// All payments.
+    /// All transfers.
     Everything,
 }
 
@@ -94,7 +95,7 @@ impl From<StoredFreezes> for Freezes {
 /// A freeze that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveFreeze {
-    /// The payments that it blocks.
+    /// The transfers that it blocks.
     pub scope: FreezeScope,
     /// The security officer who set it.
     pub user: UserId,
@@ -140,7 +141,7 @@ impl Freezes {
         }
     }
 
-    /// Checks that no freeze covers a payment on behalf of `client`.
+    /// Checks that no freeze covers a transfer on behalf of `client`.
     ///
     /// # Errors
     ///
@@ -172,13 +173,13 @@ impl Freezes {
 }
 
 impl FreezeScope {
-    /// Whether this scope covers a payment on behalf of `client`.
+    /// Whether this scope covers a transfer on behalf of `client`.
     pub fn covers(&self, intent: &Intent, client: ClientId) -> bool {
         covering_scopes(intent, client).contains(self)
     }
 }
 
-/// Returns every scope that covers a payment on behalf of `client`.
+/// Returns every scope that covers a transfer on behalf of `client`.
 fn covering_scopes(intent: &Intent, client: ClientId) -> [FreezeScope; 4] {
     let network = intent.network();
     let address = intent.destination.clone();

@@ -99,7 +99,7 @@ fn an_id_is_used_once_and_a_repeated_freeze_changes_nothing() {
     given::<Freezes>([]).cannot_be_followed_by(lifted);
 }
 
-/// Lifting each freeze takes a quorum, so without this cap a stolen API token could block payments
+/// Lifting each freeze takes a quorum, so without this cap a stolen API token could block transfers
 /// indefinitely.
 #[test]
 fn an_officer_can_set_at_most_two_freezes_per_scope() {

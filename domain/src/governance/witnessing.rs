@@ -19,7 +19,7 @@ pub const ML_DSA_44_KEY_BYTES: usize = 1312;
 /// A signed note has room for this many cosignatures beside the log's two signatures.
 const MAX_WITNESSES: usize = 62;
 const MAX_NAME_BYTES: usize = 255;
-/// The lower bound on [`Witnessing::max_age_s`]. Below it, one slow witness would stop payments.
+/// The lower bound on [`Witnessing::max_age_s`]. Below it, one slow witness would stop transfers.
 const LOWEST_MAX_AGE_S: u64 = 60;
 /// The upper bound on [`Witnessing::max_age_s`]. Above it, the server could hide a freeze for too
 /// long.

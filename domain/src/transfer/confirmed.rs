@@ -1,6 +1,6 @@
 //! The state of a transfer between confirmation and finalization.
 //!
-//! Until a payment is finalized, a reorg can still undo it. [`ConfirmedTransfer`] retains
+//! Until a transfer is finalized, a reorg can still undo it. [`ConfirmedTransfer`] retains
 //! everything needed to restore the transfer's attempts, the wallet's reservation and the accounts'
 //! holds.
 
@@ -12,12 +12,12 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A confirmed payment that a reorg can still undo.
+/// A confirmed transfer that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConfirmedTransfer {
     /// The transfer's attempts as they were at confirmation.
     pub attempts: Attempts,
-    /// The event that confirmed the payment.
+    /// The event that confirmed the transfer.
     pub confirmed: Confirmed,
     /// The wallet funds that were reserved for it. `None` if only the transfer's own events were
     /// replayed.

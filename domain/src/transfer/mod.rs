@@ -182,7 +182,7 @@ impl Transfer {
             || self.attempts().is_some_and(|attempts| attempts.complete.is_empty())
     }
 
-    /// Returns whether the payment is confirmed, whether or not it is also finalized.
+    /// Returns whether the transfer is confirmed, whether or not it is also finalized.
     pub const fn is_confirmed(&self) -> bool {
         matches!(self, Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed))
     }

@@ -1,7 +1,7 @@
-//! Payment history by destination, used to warn approvers about unusual withdrawals.
+//! Withdrawal history by destination, used to warn approvers about unusual withdrawals.
 //!
-//! [`PaidDestinations`] is updated as payments confirm, and yields the [`TransferAnomaly`] values
-//! shown to approvers. They are advisory: no withdrawal is refused because of them.
+//! [`PaidDestinations`] is updated as withdrawals confirm, and yields the [`TransferAnomaly`]
+//! values shown to approvers. They are advisory: no withdrawal is refused because of them.
 
 use crate::{
     Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy,
@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long after being allowlisted a destination is flagged as new, in seconds.
 const NEW_DESTINATION_S: u64 = 86_400;
 
-/// The destinations of confirmed payments.
+/// The destinations of confirmed withdrawals.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PaidDestinations {
-    /// The largest payment so far to each explicitly allowlisted destination, by asset.
+    /// The largest withdrawal so far to each explicitly allowlisted destination, by asset.
     largest: BTreeMap<Network, BTreeMap<Address, BTreeMap<Asset, Amount>>>,
     /// Every other destination, stored only as a [`fingerprint`] because clients can have millions
     /// of addresses.
@@ -26,8 +26,8 @@ pub struct PaidDestinations {
 
 /// Returns the first 8 bytes of a hash of the network and destination.
 ///
-/// An attacker could grind an address that collides with a known fingerprint, but a small payment
-/// to that address would be cheaper and have the same effect.
+/// An attacker could grind an address that collides with a known fingerprint, but a small
+/// withdrawal to that address would be cheaper and have the same effect.
 fn fingerprint(intent: &Intent) -> u64 {
     let parts = [intent.network.name(), intent.destination.as_str()];
     let digest = Digest::tagged("strongroom/paid/v1", &parts);
@@ -35,7 +35,7 @@ fn fingerprint(intent: &Intent) -> u64 {
 }
 
 impl PaidDestinations {
-    /// Records a confirmed payment.
+    /// Records a confirmed withdrawal.
     pub(crate) fn track(&mut self, intent: &Intent, policy: &Policy) {
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| destination.address.is_any()) {
@@ -48,7 +48,7 @@ impl PaidDestinations {
         *largest = (*largest).max(intent.amount);
     }
 
-    /// Returns the anomalies of a payment requested at `at`. `since` is when its destination was
+    /// Returns the anomalies of a withdrawal requested at `at`. `since` is when its destination was
     /// added to the allowlist, if it was.
     pub fn unusual(
         &self,

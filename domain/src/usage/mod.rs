@@ -5,7 +5,7 @@
 //! volume. The hour in which a window starts counts in full, so a limit may overcount but never
 //! undercounts.
 //!
-//! Limits count requests rather than completed payments. Otherwise many concurrent requests would
+//! Limits count requests rather than completed transfers. Otherwise many concurrent requests would
 //! each fit within the same limit.
 
 mod hours;

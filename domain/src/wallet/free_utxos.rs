@@ -1,7 +1,7 @@
 //! A wallet's *free* UTXOs, those not reserved for a transfer, indexed by outpoint and by amount of
 //! each asset.
 //!
-//! A wallet can have a million UTXOs, so planning a payment must not scan, sort or sum them all.
+//! A wallet can have a million UTXOs, so planning a transfer must not scan, sort or sum them all.
 //! Instead, `FreeUtxos::for_transfer` extracts a bounded set of candidates for coin selection.
 
 use super::{OutPoint, Utxo};
@@ -112,10 +112,10 @@ impl FreeUtxos {
     /// Returns the candidates for a transfer's coin selection.
     ///
     /// For each asset that the transfer spends, these are the largest UTXOs until it is covered,
-    /// plus some extras. Some UTXOs no larger than the payment's amount are added, as is one output
-    /// of each transaction in `needed`, which the payment must spend (`cancellation.rs` explains
-    /// why). An automatic internal transfer gets exactly the UTXOs in its request that are still
-    /// free.
+    /// plus some extras. Some UTXOs no larger than the transfer's amount are added, as is one
+    /// output of each transaction in `needed`, which the transfer must spend (`cancellation.rs`
+    /// explains why). An automatic internal transfer gets exactly the UTXOs in its request that are
+    /// still free.
     pub(super) fn for_transfer(
         &self,
         request: &TransferRequest,
@@ -268,8 +268,8 @@ mod tests {
         }
         let needed = utxo(7).outpoint.txid;
         let chosen = free.for_transfer(&payment(1_000), &[&needed].into()).unwrap();
-        // The largest UTXO covers the payment. Add 100 extras, 100 up to the payment's amount, and
-        // the required one.
+        // The largest UTXO covers the transfer. Add 100 extras, 100 up to the transfer's amount,
+        // and the required one.
         assert_eq!(chosen.len(), 202);
         for units in [5_000, 1_000, 7] {
             assert!(chosen.contains_key(&utxo(units).outpoint), "{units}");

@@ -104,7 +104,7 @@ impl ParticipantCounts {
     /// Returns how many witnesses any two checkpoints must share before this key is used.
     /// `witnesses` is the total number of witnesses.
     ///
-    /// The number is chosen so that an attacker who gets payments signed on two forks of the log
+    /// The number is chosen so that an attacker who gets transfers signed on two forks of the log
     /// needs enough malicious witnesses and air-gapped participants to sign outright. See
     /// `docs/decisions/0055-cold-wallets.md`.
     pub fn overlap(&self, witnesses: usize) -> usize {

@@ -500,8 +500,8 @@ fn a_revocation_cannot_overtake_its_grant() {
     ledger.start_signing(4, ETH_WALLET, 1_000);
     request_internal_transfer(&mut ledger, GRANT);
     sign_attempt(&mut ledger, GRANT);
-    // A compromised server falsely confirms the grant, so that failing the earlier payment releases
-    // a nonce below the grant's.
+    // A compromised server falsely confirms the grant, so that failing the earlier withdrawal
+    // releases a nonce below the grant's.
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger.execute(ledger.fail(4)).unwrap();
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::WalletReserved);

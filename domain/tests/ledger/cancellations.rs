@@ -2,8 +2,8 @@
 //! final.
 //!
 //! Signers can't see the chain. If the server lied and the original payment confirmed instead, the
-//! refund would let the account be paid twice. The account's next payments must therefore spend the
-//! cancellation's output (or change descended from it), which exists only if the cancellation
+//! refund would let the account be paid twice. The account's next withdrawals must therefore spend
+//! the cancellation's output (or change descended from it), which exists only if the cancellation
 //! really confirmed. The restriction ends once they have paid out the canceled amount, or all but a
 //! remainder within the approved max fee.
 
@@ -28,7 +28,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// The change of a payment. The exact amount doesn't matter here.
+/// The change of a withdrawal. The exact amount doesn't matter here.
 const CHANGE: u128 = 590_000;
 
 /// The txid of an unrelated deposit, whose UTXO exists whether or not the cancellation confirmed.
@@ -36,7 +36,7 @@ fn other_deposit() -> String {
     txid(2).to_string()
 }
 
-/// A ledger in which payment 1, funded by a UTXO of 600 000, was canceled for a fee of 800 (900
+/// A ledger in which withdrawal 1, funded by a UTXO of 600 000, was canceled for a fee of 800 (900
 /// authorized). The remainder is in the first output of `transaction_id(1, 2)`.
 fn canceled_withdrawal_of(amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
@@ -47,7 +47,7 @@ fn canceled_withdrawal_of(amount: u128) -> TestLedger {
     ledger
 }
 
-/// The first attempt of payment `n`, which spends the first output of `transaction`.
+/// The first attempt of withdrawal `n`, which spends the first output of `transaction`.
 fn spend(ledger: &TestLedger, n: u8, transaction: String) -> Command {
     let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
         unreachable!()
@@ -56,7 +56,7 @@ fn spend(ledger: &TestLedger, n: u8, transaction: String) -> Command {
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
-/// Signs and confirms the approved payment `n` of 1 000, spending the first output of
+/// Signs and confirms the approved withdrawal `n` of 1 000, spending the first output of
 /// `transaction`.
 fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
     ledger.execute(spend(ledger, n, transaction)).unwrap();
@@ -64,7 +64,8 @@ fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
     ledger.execute(confirm_attempt(n, 1, None, 500, change(n, 1, CHANGE))).unwrap();
 }
 
-/// Each payment must spend the previous one's change, until the canceled amount has been paid out.
+/// Each withdrawal must spend the previous one's change, until the canceled amount has been paid
+/// out.
 #[test]
 fn later_withdrawals_must_spend_the_cancellations_output() {
     let mut ledger = canceled_withdrawal_of(2_500);
@@ -82,8 +83,8 @@ fn later_withdrawals_must_spend_the_cancellations_output() {
 
 #[test]
 fn later_withdrawals_must_spend_the_replacement_of_a_reverted_withdrawal() {
-    // Payment 2 is reverted by a reorg, then either fee-bumped or canceled. That leaves 1 500 or
-    // all 2 500 restricted, which takes one or two more payments of 1 000.
+    // Withdrawal 2 is reverted by a reorg, then either fee-bumped or canceled. That leaves 1 500 or
+    // all 2 500 restricted, which takes one or two more withdrawals of 1 000.
     for (is_canceled, payments) in [(false, 1), (true, 2)] {
         let mut ledger = canceled_withdrawal_of(2_500);
         ledger.approve_transfer(2, LTC_WALLET, 1_000);
@@ -116,8 +117,8 @@ fn later_withdrawals_must_spend_the_replacement_of_a_reverted_withdrawal() {
     }
 }
 
-/// If another account's payment spends the cancellation's output, the restriction moves to that
-/// payment's change.
+/// If another account's withdrawal spends the cancellation's output, the restriction moves to that
+/// withdrawal's change.
 #[test]
 fn change_inherits_the_restriction_of_a_cancellations_output() {
     let mut ledger = canceled_withdrawal_of(1_000);
@@ -189,8 +190,8 @@ fn a_book_transfer_cannot_move_a_cancellations_refund() {
     book_transfers::post_book_transfer(&mut ledger, &book_transfers::sale("trades", 1_797_700));
 }
 
-/// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a
-/// lie. Its hold therefore can't count towards the restricted amount.
+/// The second withdrawal spends another UTXO, so it is valid even if the first one's cancellation
+/// is a lie. Its hold therefore can't count towards the restricted amount.
 #[test]
 fn a_hold_does_not_cover_a_cancellations_refund() {
     let mut ledger = TestLedger::funded();
@@ -201,7 +202,7 @@ fn a_hold_does_not_cover_a_cancellations_refund() {
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
-    // Of 1 799 200, the second payment locks 501 000, and the refunded 500 000 are restricted.
+    // Of 1 799 200, the second withdrawal locks 501 000, and the refunded 500 000 are restricted.
     book_transfers::refused(
         &mut ledger,
         &book_transfers::sale("trades", 798_201),

@@ -1,5 +1,5 @@
-//! Tests of payments from a multisig wallet: which partial signatures are recorded, and when a
-//! payment can still be completed. The signatures themselves are verified in `chains`.
+//! Tests of withdrawals from a multisig wallet: which partial signatures are recorded, and when a
+//! withdrawal can still be completed. The signatures themselves are verified in `chains`.
 //!
 //! Some cosigners are our signers, and others are external devices. A cosigner's *place* is the
 //! 1-based position of its key in the descriptor. External cosigners never *abstain* (promise not
@@ -103,7 +103,7 @@ fn signed_cosigners(ledger: &TestLedger) -> Vec<u16> {
     attempts.partials.keys().copied().collect()
 }
 
-/// A payment that one cosigner has signed.
+/// A withdrawal that one cosigner has signed.
 fn partly_signed() -> TestLedger {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
     ledger.execute(partial(1, 3)).unwrap();
@@ -120,7 +120,7 @@ fn find(attempt: u32) -> Command {
     Command::RecordFound { transfer: transfer(1), attempt: completed_by_others(attempt) }
 }
 
-/// A payment whose first attempt has one partial signature, and whose second has a different
+/// A withdrawal whose first attempt has one partial signature, and whose second has a different
 /// transaction.
 fn superseded() -> TestLedger {
     let mut ledger = partly_signed();

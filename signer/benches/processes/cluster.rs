@@ -1,8 +1,8 @@
 //! Runs real signers and stands in for the server: builds a valid event log, and sends the signers
 //! its new entries along with requests.
 //!
-//! Signers are addressed by their index in [`Cluster::ids`]. `sessions.rs` and `payment.rs` add
-//! methods for protocol rounds and for payments.
+//! Signers are addressed by their index in [`Cluster::ids`]. `sessions.rs` and `withdrawal.rs` add
+//! methods for protocol rounds and for withdrawals.
 
 use std::path::Path;
 

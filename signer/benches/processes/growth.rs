@@ -1,7 +1,7 @@
 //! Measures how the signers of a 2-of-3 key slow down as the log grows.
 //!
-//! One cluster is built per log length, and its log is filled with payments that were stopped
-//! before signing. Payments are then signed on each cluster in turn, so that background load
+//! One cluster is built per log length, and its log is filled with withdrawals that were stopped
+//! before signing. Withdrawals are then signed on each cluster in turn, so that background load
 //! affects all lengths equally.
 
 use std::time::Instant;
@@ -29,7 +29,7 @@ struct LongLog {
     wallet: TestWallet,
     length: u64,
     signing: Costs,
-    /// Costs of verifying each payment's log entries.
+    /// Costs of verifying each withdrawal's log entries.
     reading: Costs,
     _root: tempfile::TempDir,
 }
@@ -92,7 +92,7 @@ pub(crate) fn measure(kind: Kind) {
             let transfer = request.intent.transfer;
             let (signing, signed) = cost(&ids, || cluster.sign(&old.wallet, transfer));
             cluster.confirm_withdrawal(&old.wallet, &request, signed);
-            // The first payment is a warm-up: it decrypts the shares and fills caches.
+            // The first withdrawal is a warm-up: it decrypts the shares and fills caches.
             if number > 0 {
                 old.signing.push(signing);
                 old.reading.push(reading);

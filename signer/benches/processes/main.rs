@@ -3,7 +3,7 @@
 //! are:
 //!
 //! - `keys`: DKG, signing and share refresh.
-//! - `throughput`: the cost of one signer's checks for a payment.
+//! - `throughput`: the cost of one signer's checks for a withdrawal.
 //! - `growth`: the effect of a long log.
 //!
 //! No server runs. The benchmark writes a valid log and coordinates the signers itself, so it

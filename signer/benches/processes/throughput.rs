@@ -1,4 +1,4 @@
-//! Breaks down the CPU time that one in-process signer spends on a payment: reading the log,
+//! Breaks down the CPU time that one in-process signer spends on a withdrawal: reading the log,
 //! cosigning, accepting the witnessed checkpoint, and the two signing rounds, including their
 //! checks and records. The baseline is one party's share of a signature in the bare FROST library.
 
@@ -57,10 +57,10 @@ pub(crate) fn measure(kind: Kind) {
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());
         let signing = timed(|| cluster.request(vec![(0, sign)])).0;
         let alone = timed(|| bare.sign_alone(&[u8::try_from(number).unwrap(); 32], &others)).0;
-        // Complete the payment in a separate, unmeasured session.
+        // Complete the withdrawal in a separate, unmeasured session.
         let signed = cluster.sign(&wallet, transfer);
         cluster.confirm_withdrawal(&wallet, &request, signed);
-        // The first payment is a warm-up: it decrypts the shares and fills caches.
+        // The first withdrawal is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
             let [extend, cosign, checkpoint] = updating[..] else { panic!() };
             for (sum, part) in

@@ -1,4 +1,4 @@
-//! Creates a wallet for the signers' key, and payments from it. These exist only in the log; no
+//! Creates a wallet for the signers' key, and withdrawals from it. These exist only in the log; no
 //! blockchain node is involved.
 
 use strongroom_chains::{WalletContext, family};
@@ -32,13 +32,13 @@ impl Cluster {
         TestWallet::create(&mut self.ledger, key, network, signers)
     }
 
-    /// Funds, requests, approves and authorizes a payment, leaving it ready to sign.
+    /// Funds, requests, approves and authorizes a withdrawal, leaving it ready to sign.
     pub(crate) fn pay(&mut self, wallet: &TestWallet) -> TransferRequest {
         wallet.honest(&mut self.ledger)
     }
 
-    /// Funds, requests and approves a payment, then stops it. This grows the log quickly, because
-    /// nothing is signed.
+    /// Funds, requests and approves a withdrawal, then stops it. This grows the log quickly,
+    /// because nothing is signed.
     pub(crate) fn add_stopped_withdrawal(&mut self, wallet: &TestWallet) {
         wallet.fund(&mut self.ledger);
         let transfer = wallet.request_and_approve(&mut self.ledger).intent.transfer;

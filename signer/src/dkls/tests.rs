@@ -420,7 +420,7 @@ fn real_messages_decode() {
     assert!(DklsPublic::from_bytes(&[samples.public.as_slice(), &[0]].concat()).is_err());
 }
 
-/// The server plans payments with at most `MAX_ECDSA_HASHES` inputs, and messages travel
+/// The server plans transfers with at most `MAX_ECDSA_HASHES` inputs, and messages travel
 /// hex-encoded.
 #[test]
 fn the_messages_of_the_largest_payment_fit_into_a_frame() {

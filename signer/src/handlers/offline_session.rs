@@ -2,8 +2,8 @@
 //!
 //! With no server to send requests, the signer derives the pending ones from its own copy of the
 //! log and handles them with the same checks as a connected signer. The *custodians*, the users who
-//! unlocked the signer, review each payment and may refuse it. After a refusal the signer
-//! *abstains*: it promises never to sign that payment, which lets the transfer end.
+//! unlocked the signer, review each transfer and may refuse it. After a refusal the signer
+//! *abstains*: it promises never to sign that transfer, which lets the transfer end.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -69,13 +69,13 @@ impl From<SignerRequestError> for OfflineSessionError {
     }
 }
 
-/// The outcome of presenting a payment to the custodians.
+/// The outcome of presenting a transfer to the custodians.
 enum Decision {
-    /// The custodians confirmed the payment.
+    /// The custodians confirmed the transfer.
     Sign,
     /// Respond with this refusal, without using the key.
     Respond(Refusal),
-    /// Give no response, so that the next offline session presents the payment again.
+    /// Give no response, so that the next offline session presents the transfer again.
     Leave,
 }
 
@@ -229,7 +229,7 @@ impl Signer {
             .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
-    /// Handles one request, prompting the custodians first if it is a payment. Returns `None` if
+    /// Handles one request, prompting the custodians first if it is a transfer. Returns `None` if
     /// the request is deferred to a later session.
     fn handle_with_custodians(
         &self,
@@ -256,7 +256,7 @@ impl Signer {
             .filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
     }
 
-    /// Displays a payment and, if it passes all checks, prompts the custodians for a decision.
+    /// Displays a transfer and, if it passes all checks, prompts the custodians for a decision.
     fn prompt_custodians(
         &self,
         transfer: TransferId,
@@ -338,7 +338,7 @@ fn describe_allowance(request: &TransferRequest) -> Option<String> {
     ))
 }
 
-/// Returns a payment's description, in the wording that its approvers saw, and the confirmation
+/// Returns a transfer's description, in the wording that its approvers saw, and the confirmation
 /// that custodians must type to sign it: the amount that leaves the wallet.
 fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     let request = approved_request(state, attempts);
@@ -388,7 +388,7 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     (text, tokens.display_amount(spent.unwrap_or(intent.amount), intent.asset))
 }
 
-/// Enforces separation of duties: returns a refusal if any of the custodians approved the payment.
+/// Enforces separation of duties: returns a refusal if any of the custodians approved the transfer.
 fn refuse_if_custodian_approved(
     state: &State,
     attempts: &Attempts,

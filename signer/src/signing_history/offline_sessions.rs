@@ -52,7 +52,7 @@ impl SigningHistory {
     /// Returns the time from which the journal contains every offline session, or `None` if it has
     /// them from the first session on, or has none.
     ///
-    /// A payment approved before that time may have been signed, so the signer must not promise
+    /// A transfer approved before that time may have been signed, so the signer must not promise
     /// never to sign it.
     pub(crate) fn complete_since(&self) -> Option<Timestamp> {
         let index = self.lock();

@@ -2,9 +2,9 @@
 //! what it refuses.
 //!
 //! In a session, two *key custodians* unlock the signer, import the log and a witnessed checkpoint
-//! from a *medium* (such as a USB stick, here a string of JSON lines), review each payment on the
-//! screen, and carry the responses back. A signer that *abstains* promises never to sign a payment,
-//! which lets the transfer end.
+//! from a *medium* (such as a USB stick, here a string of JSON lines), review each withdrawal on
+//! the screen, and carry the responses back. A signer that *abstains* promises never to sign a
+//! withdrawal, which lets the transfer end.
 
 use std::fs;
 
@@ -42,7 +42,7 @@ use uuid::Uuid;
 
 use crate::{cold, home::*, steps::Steps as _};
 
-/// What the custodians type to confirm the payment: its amount plus its fee.
+/// What the custodians type to confirm the withdrawal: its amount plus its fee.
 const CONFIRMATION: &str = "0.00410000 LTC\n";
 
 /// An approval lifetime that outlasts the session. The logs of these tests are dated three hours
@@ -230,7 +230,7 @@ fn lost_responses_are_given_again_at_the_next_offline_session() {
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
 }
 
-/// Entering a wrong total and then an empty line defers the payment to a later session. Entering
+/// Entering a wrong total and then an empty line defers the withdrawal to a later session. Entering
 /// `no` and a reason refuses it.
 #[test]
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
@@ -298,7 +298,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
 fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     let (mut home, transfer) = pending_withdrawal(VALID_S);
     // Runs a session. Returns the changes shown to the custodians, and the code with which the
-    // payment is refused.
+    // withdrawal is refused.
     let refused = |home: &SignerHome| {
         let signer = home.try_open().unwrap();
         medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
@@ -314,7 +314,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     let (shown, code) = refused(&home);
     assert!(shown.contains("policy 2 is in force"), "{shown}");
     assert_eq!(code, ErrorCode::TimeLock);
-    // Replace one of the payment's two approvers with a new user.
+    // Replace one of the withdrawal's two approvers with a new user.
     let gone = ANN;
     let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
     for change in [UserChange::Enroll(other), UserChange::Remove { user: gone }] {
@@ -519,8 +519,8 @@ fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     );
 }
 
-/// A host rebuilt from the mnemonic must not abstain from earlier payments: the old host may have
-/// signed them, and an attacker may be withholding those signatures.
+/// A host rebuilt from the mnemonic must not abstain from earlier withdrawals: the old host may
+/// have signed them, and an attacker may be withholding those signatures.
 #[test]
 fn a_rebuilt_host_does_not_abstain_from_earlier_payments() {
     let (mut home, transfer) = pending_withdrawal(EXPIRED_S);

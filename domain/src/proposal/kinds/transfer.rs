@@ -33,7 +33,7 @@ pub struct ProposedTransfer {
 pub enum TransferAnomaly {
     /// This destination has never been paid.
     FirstWithdrawal,
-    /// The amount exceeds every earlier payment to this destination.
+    /// The amount exceeds every earlier withdrawal to this destination.
     LargestAmount {
         /// The largest earlier amount, in base units.
         so_far: Amount,

@@ -73,7 +73,7 @@ fn cancellation_approved() -> CancellationApproved {
     CancellationApproved { proposal: PROPOSAL }
 }
 
-/// The history of a payment of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
+/// The history of a transfer of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
 /// but not yet signed.
 fn attempted() -> Vec<TransferEvent> {
     let intent = Intent {

@@ -419,7 +419,7 @@ fn unexpected(response: SignerResponse) -> SessionEnd {
     match response {
         // The signer was restarted meanwhile, and needs earlier entries again.
         SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerLogBehind => {
-            SessionEnd::Lost(refusal.reason)
+            SessionEnd::Lost(reasons::signer_fell_behind(refusal.reason))
         }
         SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerClock => {
             SessionEnd::Stuck(reasons::signer_clock_disagrees(refusal.reason))

@@ -1,4 +1,7 @@
 //! Why the server has no connection to a signer, or no response from it.
+//!
+//! A reason that wraps a signer's own needs a next step. Otherwise it would inherit the signer's, and
+//! a malicious signer could choose what an alert tells operators to do.
 
 use crate::{Digest, Position, Reason, SignerId};
 use std::time::Duration;
@@ -22,9 +25,11 @@ crate::define_reasons! {
     signer_needs_offline_session(signer: SignerId, cause: &Reason) =
         "air-gapped signer {signer} needs an offline signing session: {cause}";
     signer_problem(signer: SignerId, cause: Reason) =
-        "signer {signer}: {cause}";
+        "signer {signer}: {cause}",
+        next "If this persists, check that signer's process log (docs/operate/problems.md)";
     signer_has_other_log(signer: SignerId, cause: &Reason) =
-        "signer {signer} has a different log: {cause}";
+        "signer {signer} has a different log: {cause}",
+        next "Compare the two logs with `strongroom-replay diff` (docs/operate/problems.md)";
     response_timed_out(timeout: Duration) =
         "no response arrived within {timeout}";
     connection_broken() =
@@ -75,6 +80,9 @@ crate::define_reasons! {
          {reported} with {reported_leaf}";
     own_entry_not_utf8(position: Position) =
         "entry {position} of the server's log isn't valid UTF-8";
+    signer_fell_behind(cause: Reason) =
+        "{cause}",
+        next "Wait for the server to resend the missing entries";
     signer_clock_disagrees(cause: Reason) =
         "{cause}",
         next "Correct whichever clock is wrong (docs/operate/problems.md)";

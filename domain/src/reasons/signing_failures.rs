@@ -32,7 +32,8 @@ crate::define_reasons! {
     too_many_signers_refused(threshold: usize, participants: usize, refused: usize) =
         "{threshold} of the key's {participants} participants must sign, but {refused} refused";
     signer_accusation(accuser: SignerId, cause: &Reason) =
-        "signer {accuser} reports: {cause}";
+        "signer {accuser} reports: {cause}",
+        next "Verify the report before you act on it, because a signer can lie";
     signing_aborted(accusations: Vec<Reason>) =
         "the signing protocol was aborted: {accusations}";
     partial_signature_rejected() =

@@ -4,7 +4,7 @@ use super::{AssetAmount, FiatAmount, Reason, ReasonParam};
 use crate::{
     State, Tokens, UserId,
     approval_message::Phrase,
-    labels::Labels,
+    labels::{LabelTarget, Labels},
     policy::{CENTS, Label, format_amount},
 };
 use serde_json::{Map, Value, json};
@@ -126,7 +126,6 @@ impl<'a> ReasonRenderer<'a> {
 
     fn param(&self, param: &ReasonParam) -> String {
         let untrusted = |text: &str| Phrase::untrusted(text).to_string();
-        let name_or = |name: Option<&Label>, id| name.map_or(id, |name| untrusted(name.as_str()));
         match param {
             ReasonParam::Number(number) => number.to_string(),
             ReasonParam::Amount(amount) => self.amount(*amount),
@@ -139,12 +138,11 @@ impl<'a> ReasonRenderer<'a> {
                 let time = time.to_string().replace('T', " ");
                 format!("{} UTC", time.split(['.', 'Z']).next().unwrap_or_default())
             }
-            ReasonParam::Entity(entity) => {
-                name_or(self.labels.and_then(|labels| labels.get(*entity)), entity.id())
-            }
-            ReasonParam::User(user) => {
-                name_or(self.user_names.and_then(|names| names.get(user)), user.to_string())
-            }
+            ReasonParam::Entity(entity) => self.entity(*entity),
+            ReasonParam::User(user) => match self.user_names.and_then(|names| names.get(user)) {
+                Some(name) => untrusted(name.as_str()),
+                None => user.to_string(),
+            },
             ReasonParam::Text(text) => untrusted(text),
             ReasonParam::Reason(cause) => self.summary(cause),
             ReasonParam::List(items) => {
@@ -156,6 +154,18 @@ impl<'a> ReasonRenderer<'a> {
                 items.iter().map(|item| self.param(item)).collect::<Vec<_>>().join(separator)
             }
         }
+    }
+
+    /// The labels of clients and accounts aren't unique, and change without a quorum, so the end of
+    /// the ID follows them.
+    fn entity(&self, entity: LabelTarget) -> String {
+        let id = entity.id();
+        let Some(label) = self.labels.and_then(|labels| labels.get(entity)) else { return id };
+        let label = Phrase::untrusted(label.as_str());
+        if entity.needs_quorum_to_edit() {
+            return label.to_string();
+        }
+        format!("{label} (…{})", id.get(id.len().saturating_sub(8)..).unwrap_or_default())
     }
 
     fn json_param(&self, param: &ReasonParam) -> Value {

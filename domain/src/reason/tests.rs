@@ -87,6 +87,21 @@ fn the_renderer_uses_labels_names_and_token_decimals() {
 }
 
 #[test]
+fn clients_with_the_same_label_can_be_told_apart() {
+    let mut state = State::default();
+    let clients = [1, 2].map(|n| LabelTarget::Client(crate::ClientId(Uuid::from_u128(n))));
+    for labeled in clients {
+        let changed = LabelChanged { labeled, label: label("Aurora"), proposal: None };
+        state
+            .labels
+            .evolve(&changed.into(), "2026-11-22T12:00:00.000000Z".parse().unwrap())
+            .unwrap();
+    }
+    let message = ReasonRenderer::new(&state).message(&value(clients.to_vec()));
+    assert_eq!(message, "Aurora (…00000001), Aurora (…00000002)");
+}
+
+#[test]
 fn a_code_from_a_newer_build_is_rendered_with_its_parameters() {
     let unknown: Reason = serde_json::from_value(json!(daily_limit())).unwrap();
     assert_eq!(unknown.to_string(), "limit (total: 6.52 LTC, window: 24 hours)");

@@ -578,6 +578,24 @@ fn the_patch_for_the_upgrade_rehearsal_applies() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
+/// API callers see the codes of all crates in one namespace.
+#[test]
+fn reason_codes_are_unique_across_crates() {
+    let mut files_by_code = BTreeMap::new();
+    for path in rust_files() {
+        let Some(source) = product_code(&path) else { continue };
+        let Some((_, rest)) = source.split_once("define_reasons! {\n") else { continue };
+        for line in rest.lines().take_while(|line| line.trim() != "}").map(str::trim) {
+            let code = first_name(line);
+            if !code.is_empty() && line[code.len()..].starts_with('(') {
+                let other = files_by_code.insert(code.to_owned(), shown(&path));
+                assert_eq!(other, None, "{} defines {code} again", shown(&path));
+            }
+        }
+    }
+    assert!(files_by_code.contains_key("velocity_limit_exceeded"));
+}
+
 #[test]
 fn a_file_is_named_after_its_subject() {
     let has_no_subject =

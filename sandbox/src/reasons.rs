@@ -5,8 +5,8 @@ use serde_json::Value;
 /// Whether `value` is or contains a reason with this code and at least these parameters.
 pub fn has_reason(value: &Value, code: &str, params: &Value) -> bool {
     let mut expected = params.as_object().into_iter().flatten();
-    let is_match =
-        value["code"] == code && expected.all(|(name, param)| value["params"][name] == *param);
+    let is_match = value["code"] == code
+        && expected.all(|(name, param)| value["params"].get(name) == Some(param));
     let fields = value.as_object().into_iter().flat_map(|object| object.values());
     let mut children = fields.chain(value.as_array().into_iter().flatten());
     is_match || children.any(|child| has_reason(child, code, params))

@@ -724,7 +724,7 @@ impl<J: Job> Schedule<J> {
             let since = shared.log.now();
             Waiting { reason, since, alert, height, is_error, unavailable }
         });
-        shared.set_waiting(J::NAME, item.to_string(), waiting);
+        shared.set_waiting(J::NAME, &item.to_string(), waiting);
     }
 }
 
@@ -734,9 +734,9 @@ impl Shared {
     }
 
     /// Keeps `since` if only the details of the reason have changed.
-    fn set_waiting(&self, job: &'static str, item: String, waiting: Option<Waiting>) {
+    fn set_waiting(&self, job: &'static str, item: &str, waiting: Option<Waiting>) {
         let mut waits = self.waiting();
-        let before = waits.remove(&(job, item.clone()));
+        let before = waits.remove(&(job, item.to_owned()));
         let Some(mut waiting) = waiting else { return };
         let reason = &waiting.reason;
         let is_new = before.as_ref().is_none_or(|before| {
@@ -752,11 +752,11 @@ impl Shared {
             tracing::debug!(job, item, code, reason = renderer.message(reason), "waiting");
         }
         waiting.since = same.map_or(waiting.since, |before| before.since);
-        waits.insert((job, item.clone()), waiting);
+        waits.insert((job, item.to_owned()), waiting);
         // Rendering reads the log's state, whose readers may in turn take this lock.
         drop(waits);
         if let Some(reason) = new_alert {
-            self.log_alert(job, &item, &reason);
+            self.log_alert(job, item, &reason);
         }
     }
 

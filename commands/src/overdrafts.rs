@@ -16,13 +16,13 @@ impl Job for Overdrafts {
     type Scratch = ();
 
     fn items(&self) -> Vec<AccountId> {
-        self.0.read(|state| state.owing.iter().copied().collect())
+        self.0.read(|state| state.overdrawn_accounts.iter().copied().collect())
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<AccountId> {
         match wakeup {
             Wakeup::Entry(Stream::Account(id))
-                if self.0.read(|state| state.owing.contains(&id)) =>
+                if self.0.read(|state| state.overdrawn_accounts.contains(&id)) =>
             {
                 vec![id]
             }
@@ -32,7 +32,7 @@ impl Job for Overdrafts {
 
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {
         let owed = self.0.read(|state| {
-            let account = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
+            let account = state.accounts.get(state.overdrawn_accounts.get(id)?)?.active().ok()?;
             Some((account.client, account.asset.amount(account.overdraft)))
         });
         let Some((client, overdraft)) = owed else { return Ok(Next::Done) };

@@ -29,15 +29,15 @@ pub struct FeeBudget {
     /// The current day, in days since the Unix epoch (UTC). 0 for a rotation's budget.
     day: u64,
     /// The total cost of the internal transfers that have ended.
-    over: Amount,
-    under_way: BTreeMap<TransferId, Reservation>,
+    ended: Amount,
+    in_flight: BTreeMap<TransferId, Reservation>,
 }
 
 /// The part of the budget that one unfinished internal transfer uses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Reservation {
     /// The most that the transfer may cost. Counts against the budget until the transfer ends.
-    most: Amount,
+    max_cost: Amount,
     /// What counts once the transfer ends: the fee of its most expensive attempt, because attempts
     /// conflict with each other, or the sum of all on networks that can charge for each.
     cost: Amount,
@@ -62,13 +62,13 @@ impl FeeBudget {
     #[must_use]
     pub fn on(self, at: Timestamp) -> Self {
         let day = at.micros().checked_div(DAY_US).unwrap_or_default();
-        if day > self.day { Self { day, over: Amount::ZERO, ..self } } else { self }
+        if day > self.day { Self { day, ended: Amount::ZERO, ..self } } else { self }
     }
 
     /// Returns the total that counts against the budget so far. Saturates on overflow.
     pub fn authorized(&self) -> Amount {
-        let counted = self.under_way.values().filter(|planned| planned.counts());
-        counted.fold(self.over, |sum, planned| sum.saturating_add(planned.most))
+        let counted = self.in_flight.values().filter(|planned| planned.counts());
+        counted.fold(self.ended, |sum, planned| sum.saturating_add(planned.max_cost))
     }
 
     /// Returns how much remains of the `total` that a quorum approved.
@@ -76,29 +76,29 @@ impl FeeBudget {
         total.saturating_sub(self.authorized())
     }
 
-    /// Refuses a new internal transfer if its maximum cost, `most`, exceeds what remains of
+    /// Refuses a new internal transfer if its maximum cost, `max_cost`, exceeds what remains of
     /// `total`.
-    pub(crate) fn check(&self, most: Amount, total: AssetAmount) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, max_cost: Amount, total: AssetAmount) -> Result<(), Refusal> {
         let left = self.left(total.amount);
-        if most <= left {
+        if max_cost <= left {
             return Ok(());
         }
         ErrorCode::Budget.refuse(reasons::fee_budget_exceeded(
-            total.asset.amount(most),
+            total.asset.amount(max_cost),
             total.asset.amount(left),
             total,
         ))
     }
 
-    /// Reserves `most` for a new internal transfer.
-    pub(crate) fn begin(&mut self, id: TransferId, most: Amount) {
-        self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: false });
+    /// Reserves `max_cost` for a new internal transfer.
+    pub(crate) fn begin(&mut self, id: TransferId, max_cost: Amount) {
+        self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: false });
     }
 
     /// Reopens an internal transfer that a reorg reverted. Its earlier attempts are already
     /// counted, and only a cancellation can follow them.
-    pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
-        self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: true });
+    pub(crate) fn reopen(&mut self, id: TransferId, max_cost: Amount) {
+        self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: true });
     }
 
     /// Checks the first cancellation of a reopened transfer as if it were a new internal transfer.
@@ -110,13 +110,13 @@ impl FeeBudget {
         id: TransferId,
         total: AssetAmount,
     ) -> Result<(), Refusal> {
-        let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
-        uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
+        let uncounted = self.in_flight.get(&id).filter(|planned| !planned.counts());
+        uncounted.map_or(Ok(()), |planned| self.check(planned.max_cost, total))
     }
 
     /// Records the authorized fee of one of the transfer's attempts.
     pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
-        if let Some(planned) = self.under_way.get_mut(&id) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
             let adds_up = funds.charges_each_attempt();
             planned.cost =
                 if adds_up { planned.cost.saturating_add(cost) } else { planned.cost.max(cost) };
@@ -125,8 +125,8 @@ impl FeeBudget {
 
     /// Ends an internal transfer, replacing its reservation with the cost of its attempts.
     pub(crate) fn end(&mut self, id: TransferId) {
-        if let Some(planned) = self.under_way.remove(&id) {
-            self.over = self.over.saturating_add(planned.cost);
+        if let Some(planned) = self.in_flight.remove(&id) {
+            self.ended = self.ended.saturating_add(planned.cost);
         }
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_day_begins_with_the_moves_that_are_not_over() {
+    fn a_new_day_begins_with_the_transfers_in_flight() {
         let at = |day: u64| Timestamp::from_micros(day.saturating_mul(DAY_US));
         let mut budget = FeeBudget::default().on(at(3));
         for (n, cost) in [(1, 30), (2, 50)] {

@@ -77,7 +77,7 @@ pub struct State {
     /// The totals of all accounts, by asset. NFTs count toward their collection.
     pub claimed: BTreeMap<Asset, AccountTotals>,
     /// An index of the accounts that have an overdraft.
-    pub owing: BTreeSet<AccountId>,
+    pub overdrawn_accounts: BTreeSet<AccountId>,
     /// The number of accounts of each client.
     #[serde(deserialize_with = "packed")]
     pub account_holders: BTreeMap<ClientId, u32>,
@@ -450,9 +450,9 @@ impl State {
             }
         }
         if active_account.overdraft.is_zero() {
-            self.owing.remove(&id);
+            self.overdrawn_accounts.remove(&id);
         } else {
-            self.owing.insert(id);
+            self.overdrawn_accounts.insert(id);
         }
         Ok(())
     }

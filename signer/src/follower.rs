@@ -84,9 +84,7 @@ pub struct JournalState {
 /// The state derived from the entries so far, which is exactly the content of a snapshot.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ReplayedState {
-    #[serde(rename = "audited")]
     verified: VerifiedState,
-    #[serde(rename = "evidence")]
     required_positions: RequiredPositions,
     arrivals: Arrivals,
 }

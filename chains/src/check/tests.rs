@@ -97,7 +97,7 @@ fn key(protocol: Protocol) -> ActiveKey {
         epoch: 1,
         participants: BTreeMap::new(),
         former: BTreeMap::new(),
-        epochs_asked: 1,
+        last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),

@@ -35,7 +35,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
         public_package: Bytes::default(),
         epoch: 1,
         former: BTreeMap::new(),
-        epochs_asked: 1,
+        last_epoch_allocated: 1,
         change: None,
         retired: false,
         participants: [(1, signer)].into(),

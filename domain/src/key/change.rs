@@ -186,7 +186,7 @@ impl ActiveKey {
 
     fn next_epoch(&self) -> Result<u32, Refusal> {
         let used_up = || Refusal::new(ErrorCode::KeyState, reasons::key_epochs_exhausted());
-        self.epochs_asked.checked_add(1).ok_or_else(used_up)
+        self.last_epoch_allocated.checked_add(1).ok_or_else(used_up)
     }
 
     pub(super) fn decide_change(&self, command: ChangeCommand) -> Result<Vec<KeyEvent>, Refusal> {
@@ -255,7 +255,7 @@ impl ActiveKey {
                 change.approved = true;
             }
             (Some(change), E::ChangeRetried(retried)) => {
-                self.epochs_asked = retried.epoch;
+                self.last_epoch_allocated = retried.epoch;
                 change.epoch = retried.epoch;
                 change.retries = change.retries.saturating_add(1);
                 change.request.helpers.clone_from(&retried.helpers);
@@ -280,7 +280,7 @@ impl ActiveKey {
 
     fn begin_change(&mut self, requested: &ChangeRequested) -> Result<(), EventMismatch> {
         let participants = requested.change.participants_after(self).map_err(|_| EventMismatch)?;
-        self.epochs_asked = requested.epoch;
+        self.last_epoch_allocated = requested.epoch;
         self.change = Some(ShareChange {
             request: requested.change.clone(),
             epoch: requested.epoch,

@@ -29,7 +29,7 @@ impl ActiveKey {
             public_package: activated.public_package.clone(),
             epoch: 1,
             former: BTreeMap::new(),
-            epochs_asked: 1,
+            last_epoch_allocated: 1,
             change: None,
             backups: BTreeMap::new(),
             drilled: BTreeMap::new(),

@@ -107,7 +107,7 @@ pub struct ActiveKey {
     /// The participants in each earlier epoch.
     pub former: BTreeMap<u32, BTreeMap<u16, SignerId>>,
     /// The highest epoch allocated so far, including those of failed and pending changes.
-    pub epochs_asked: u32,
+    pub last_epoch_allocated: u32,
     /// The refresh or reshare that is awaiting approval or in progress, if any.
     pub change: Option<ShareChange>,
     /// The latest backup of each participant's share, which may be from an earlier epoch.

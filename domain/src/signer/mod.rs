@@ -120,7 +120,7 @@ pub struct Signer {
     /// Unless it has, the signer refuses to work if its disk has no record of that session, because
     /// a rolled-back disk lacks part of the signing history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_pardoned: bool,
+    pub is_released: bool,
 }
 
 /// Whether the server can reach a signer.
@@ -267,7 +267,7 @@ impl Aggregate for Signer {
             }
             (_, E::Released(_)) if self.quarantine.is_some() => {
                 self.quarantine = None;
-                self.is_pardoned = self.offline_session.is_some();
+                self.is_released = self.offline_session.is_some();
             }
             (
                 Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
@@ -279,7 +279,7 @@ impl Aggregate for Signer {
                     .map(|before| before.seal);
                 self.seal_before = before.filter(|before| *before != completed_session.seal);
                 self.running = Some(completed_session.running.clone());
-                self.is_pardoned = false;
+                self.is_released = false;
             }
             (_, _) => return Err(corrupt),
         }

@@ -156,7 +156,7 @@ pub struct Usage {
     /// The open requests ordered by hour, for finding the oldest.
     open_since: BTreeSet<(u64, TransferId)>,
     /// The cursor of incremental pruning: the group that was pruned last.
-    tidied: Option<VelocityGroup>,
+    last_pruned: Option<VelocityGroup>,
 }
 
 impl VelocityGroup {
@@ -269,7 +269,7 @@ impl Usage {
         let oldest = self.open_since.first().map_or(self.hour, |(hour, _)| *hour);
         let needed = oldest.saturating_sub(WINDOW_HOURS);
         let first = needed.max(self.hour.saturating_sub(MAX_LOOKBACK_S / 3_600));
-        let after = self.tidied.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let after = self.last_pruned.take().map_or(Bound::Unbounded, Bound::Excluded);
         let Some((group, sums)) = self.sums.range_mut((after, Bound::Unbounded)).next() else {
             return;
         };
@@ -278,7 +278,7 @@ impl Usage {
         if sums.is_empty() {
             self.sums.remove(&group);
         }
-        self.tidied = Some(group);
+        self.last_pruned = Some(group);
     }
 
     fn close(&mut self, transfer: TransferId) -> Option<OpenRequest> {

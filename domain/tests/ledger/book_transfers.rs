@@ -304,7 +304,7 @@ fn incoming_funds_repay_an_overdraft_first() {
     refused(&mut ledger, &sale("more", 1), ErrorCode::AccountOverdraft);
     post_book_transfer(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
     assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);
-    assert!(ledger.state.owing.is_empty());
+    assert!(ledger.state.overdrawn_accounts.is_empty());
 }
 
 /// Opens a book transfer that needs two approvals. After the first, a security officer tightens the

@@ -256,5 +256,5 @@ fn two_book_transfers_in_a_list_cannot_repay_the_same_overdraft() {
     assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
     assert_eq!(skip_reason(&ledger, proposals[1], BEN), ErrorCode::BookTransferInvalid);
     assert_eq!(approve(&mut ledger, &proposals[1..], BEN), proposals[1..]);
-    assert!(ledger.state.owing.is_empty());
+    assert!(ledger.state.overdrawn_accounts.is_empty());
 }

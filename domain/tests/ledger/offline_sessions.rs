@@ -113,21 +113,21 @@ fn a_changed_seal_is_remembered_until_the_next_offline_session() {
 }
 
 /// A signer normally refuses to work if its disk lacks its last session, because an older disk is
-/// missing part of its signing history. A release by quorum waives that check (`is_pardoned`), for
+/// missing part of its signing history. A release by quorum waives that check (`is_released`), for
 /// example after a disk replacement.
 #[test]
 fn a_release_waives_the_stale_disk_check_until_the_next_session() {
-    let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
+    let is_released = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_released;
     let mut ledger = recorded();
     let quarantined = Quarantined { user: OLA, reason: "its disk was replaced".to_owned() };
     ledger.execute(Command::QuarantineSigner { signer: signer(1), quarantined }).unwrap();
     let release = propose(&ledger, 1, ReleaseSigner { signer: signer(1) }.into());
     ledger.execute(release).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    assert!(is_pardoned(&ledger));
+    assert!(is_released(&ledger));
     let next = completed_session(&ledger, 2);
     ledger.execute(Command::RecordOfflineSession(next)).unwrap();
-    assert!(!is_pardoned(&ledger));
+    assert!(!is_released(&ledger));
 }
 
 /// The lifetime is 14 days instead of one, which leaves time for an offline signing session.

@@ -127,7 +127,7 @@ impl Signer {
 
         let key_refusal = |refusal: Refusal| Refusal::new(ErrorCode::SignerKey, refusal.reason);
         let active = logged_key(state, key)?.existing().map_err(key_refusal)?;
-        if active.epochs_asked < epoch {
+        if active.last_epoch_allocated < epoch {
             return refuse(
                 ErrorCode::SignerLogBehind,
                 reasons::signer_log_lacks_share_change(epoch),

@@ -200,8 +200,8 @@ impl Signer {
         check_trusted(state, [&self.id])?;
         let signer = state.signers.get(&self.id);
         let recorded = signer.and_then(|signer| signer.offline_session.as_ref());
-        let is_pardoned = signer.is_some_and(|signer| signer.is_pardoned);
-        if let Some(offline_session) = recorded.filter(|_| !is_pardoned)
+        let is_released = signer.is_some_and(|signer| signer.is_released);
+        if let Some(offline_session) = recorded.filter(|_| !is_released)
             && !self.signing_history.has_offline_session(&offline_session.signature)
         {
             let reason =

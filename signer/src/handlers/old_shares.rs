@@ -17,7 +17,7 @@ use crate::follower::Follower;
 /// Returns the epochs whose shares this signer should no longer hold.
 fn unneeded_epochs(active: &ActiveKey, is_participant: bool, is_proven: bool) -> BTreeSet<u32> {
     let next = active.change.as_ref().map(|change| change.epoch);
-    let epochs = (1..=active.epochs_asked).filter(|epoch| Some(*epoch) != next);
+    let epochs = (1..=active.last_epoch_allocated).filter(|epoch| Some(*epoch) != next);
     // Previous shares are kept until the new ones have a proof of possession. They aren't used, but
     // a quorum may decide to revert to them.
     let is_replaced =
@@ -33,7 +33,7 @@ impl Signer {
         for (key, logged_key) in &verified.state().keys {
             let Ok(active) = logged_key.existing() else { continue };
             // No share change was ever requested, so only the initial shares exist.
-            if active.epochs_asked < 2 {
+            if active.last_epoch_allocated < 2 {
                 continue;
             }
             let required_positions = follower.required_positions();

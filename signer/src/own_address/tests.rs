@@ -43,7 +43,7 @@ fn active(key: &str) -> ActiveKey {
         public_package: Bytes::default(),
         epoch: 1,
         former: std::collections::BTreeMap::new(),
-        epochs_asked: 1,
+        last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),

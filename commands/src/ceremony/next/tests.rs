@@ -43,7 +43,7 @@ fn every_state_of_a_key_has_its_step() {
         epoch: 1,
         participants: BTreeMap::from([(1, A), (2, B)]),
         former: BTreeMap::new(),
-        epochs_asked: 1,
+        last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),

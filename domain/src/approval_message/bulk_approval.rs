@@ -125,9 +125,9 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
     }
     let total = |(asset, sum)| phrase!("{} of {}", quantity(state, sum, asset), asset);
     Message::default()
-        .fields("Pays in all:", paid.into_iter().map(total))
+        .fields("Total amount:", paid.into_iter().map(total))
         .fields("Fees at most:", fees.into_iter().map(total))
-        .fields("Books in all:", booked.into_iter().map(total))
+        .fields("Total booked:", booked.into_iter().map(total))
 }
 
 /// Returns a line with the numbers of the transfers that carry a warning, so that the approver

@@ -63,11 +63,11 @@ pub fn rollback(rollback: &Rollback, approver: UserId) -> String {
     let Rollback { log, number, abandoned, from } = rollback;
     Message::titled("Strongroom rollback message, version 1")
         .line(phrase!("I, approver {},", approver))
-        .line("AGREE that this log goes on from an earlier entry, and that all entries behind it are given up.")
+        .line("AGREE that this log resumes from an earlier entry, and that all later entries are abandoned.")
         .line("")
         .field("Log:", log)
         .field("Rollback:", phrase!("number {}", number))
-        .field("Given up:", phrase!("up to entry {} with hash {}", abandoned.position, abandoned.leaf))
-        .field("Goes on from:", phrase!("entry {} with hash {}", from.position, from.leaf))
+        .field("Abandoned:", phrase!("up to entry {} with hash {}", abandoned.position, abandoned.leaf))
+        .field("Resumes from:", phrase!("entry {} with hash {}", from.position, from.leaf))
         .to_string()
 }

@@ -19,10 +19,10 @@ use crate::{
 /// Lists a user's roles, groups, approval keys and invitation.
 pub(crate) fn describe_user(user: &User) -> Message {
     let User { id, roles, groups, approval_keys, invitation, auto_approver } = user;
-    let invited = |hash| phrase!("  may sign in first with the invitation of SHA-256 {}", hash);
+    let invited = |hash| phrase!("  first sign-in uses the invitation with SHA-256 {}", hash);
     Message::default()
         .line(phrase!("user {}", id))
-        .lines(auto_approver.then_some("  an auto-approver, which decides only about transfers"))
+        .lines(auto_approver.then_some("  an auto-approver, which votes only on transfers"))
         .lines(roles.iter().map(|role| phrase!("  role {}", role.name())))
         .lines(groups.iter().map(|group| phrase!("  in group {}", group)))
         .and(approval_keys.iter().map(describe_key).collect())
@@ -37,7 +37,7 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
         ApprovalKey::Ed25519 { .. } | ApprovalKey::P256 { .. } => message,
         ApprovalKey::WebAuthn { credential, rp_id, origin, .. } => message
             .line(phrase!("    credential {}", credential))
-            .line(phrase!("    on pages of {} for {}", origin, rp_id)),
+            .line(phrase!("    origin {}, relying party {}", origin, rp_id)),
     }
 }
 
@@ -53,14 +53,14 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
     let needs = |what: &'static str, list: &[Requirement]| {
         phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("no approval"))
     };
-    let clearing = "clearing what compliance checks leave open";
+    let clearing = "clearing a compliance review";
     Message::default()
-        .line(needs("another policy", policy))
-        .line(needs("users, service accounts, signers, witnesses and this", users))
-        .line(needs("key ceremonies", keys))
-        .line(needs("letting go on what was stopped", release))
+        .line(needs("a policy change", policy))
+        .line(needs("a change to users, service accounts, signers, witnesses or quorums", users))
+        .line(needs("a key ceremony", keys))
+        .line(needs("releasing anything frozen, quarantined or stopped", release))
         .lines((!compliance.is_empty()).then(|| needs(clearing, compliance)))
-        .line(phrase!("  another policy waits {}", duration(*policy_delay_s)))
+        .line(phrase!("  a policy change is time-locked for {}", duration(*policy_delay_s)))
 }
 
 /// Lists the witnesses, how many of them must cosign, and how long a cosignature stays valid.
@@ -79,7 +79,7 @@ pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {
         .line(phrase!("  every {}signer", has_offline.then_some("connected ")))
         .lines(outside)
         .and(cosignatures(governance))
-        .line(phrase!("  cosignatures count for {}", duration(governance.witnessing.max_age_s)))
+        .line(phrase!("  cosignatures are valid for {}", duration(governance.witnessing.max_age_s)))
 }
 
 /// Lists how many witness cosignatures a key needs, for every key threshold that the signers could

@@ -74,7 +74,7 @@ pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Messag
     }
     message
         .line(phrase!(
-            "  {} rules and facts stay as they are",
+            "  {} rules and settings are unchanged",
             after.0.len().saturating_sub(touched)
         ))
         .field("Policy hash:", phrase!("SHA-256 {}", hash(next)))
@@ -173,7 +173,7 @@ impl PolicyParts {
         }
         if let Some(PriceSource { key, currency, max_age_s }) = prices {
             let source =
-                phrase!("in {} by ed25519 {}, good for {}", currency, key, duration(*max_age_s));
+                phrase!("in {} by ed25519 {}, valid for {}", currency, key, duration(*max_age_s));
             facts.add(phrase!("prices"), source, prices);
         }
         facts
@@ -263,7 +263,7 @@ impl PolicyParts {
             } else {
                 phrase!("with {} decimals", decimals)
             };
-            let sentence = phrase!("{} {}, swept from {} on{}", id, has, min, closed);
+            let sentence = phrase!("{} {}, minimum sweep {}{}", id, has, min, closed);
             self.add(phrase!("token {}", asset), sentence, token);
         }
     }
@@ -280,8 +280,8 @@ impl PolicyParts {
             let active_account = accounts.get(account).and_then(|account| account.active().ok());
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
-                "account {}{} can pay the fees of every client's tokens, and without approval {} \
-                 for each move inside a wallet, {} a day",
+                "account {}{} can pay any client's token fees and, without approval, up to {} \
+                 per internal transfer and {} per day",
                 account,
                 active_account
                     .map(|active_account| phrase!(" of client {}", active_account.client)),
@@ -292,7 +292,7 @@ impl PolicyParts {
             if let Some(OwnNode { funding, peers }) = node {
                 let peers = Phrase::join(", ", peers);
                 let sentence =
-                    phrase!("gets funds at {}, and may open channels to {}", funding, peers);
+                    phrase!("is funded at {}, and may open channels to {}", funding, peers);
                 self.add(phrase!("own node on {}", network), sentence, node);
             }
         }
@@ -303,7 +303,7 @@ impl PolicyParts {
         let ComplianceRules { lists, keep_years, services, clients, travel_rule, sample } = rules;
         let ListRules { need, max_age_s, names_at } = lists;
         let sentence = phrase!(
-            "{} must be read every {}; users compare names that are alike by {} %",
+            "{} must be read every {}; name matches of {}% or more go to manual review",
             Phrase::join(", ", need),
             duration(*max_age_s),
             names_at
@@ -312,12 +312,13 @@ impl PolicyParts {
         for (service, levels) in services {
             let outcomes =
                 levels.iter().map(|(level, outcome)| phrase!("{} {}", level, outcome.name()));
-            let sentence = phrase!("{}; humans review anything else", Phrase::join(", ", outcomes));
+            let sentence =
+                phrase!("{}; anything else goes to manual review", Phrase::join(", ", outcomes));
             self.add(phrase!("responses of {}", service), sentence, levels);
         }
         let KeepYears { identity, travel_rule: messages, contact, reserves } = keep_years;
         let sentence = phrase!(
-            "after a client leaves for {} years; travel rule {}, contact {}, proofs of reserves {}",
+            "in years after offboarding: identity {}, travel rule {}, contact {}, proofs of reserves {}",
             identity,
             messages,
             contact,
@@ -326,7 +327,8 @@ impl PolicyParts {
         self.add(phrase!("personal data is kept"), sentence, keep_years);
         if let Some(ClientRules { classes, server_admits_for_s }) = clients {
             let alone = server_admits_for_s.map(|seconds| {
-                phrase!("; the compliance server admits to the first for {}", duration(seconds))
+                phrase!("; the compliance server may admit clients to the first class without approval, \
+                     with a review due within {}", duration(seconds))
             });
             let classes = Phrase::join(", ", classes);
             let sentence = phrase!("must be active, in one of the classes {}{}", classes, alone);
@@ -336,8 +338,10 @@ impl PolicyParts {
             self.add(phrase!("travel rule"), describe_travel_rule(rules), rules);
         }
         if let Some(sample) = sample {
-            let sentence =
-                phrase!("humans review one in {} transfers and deposits without a doubt", sample);
+            let sentence = phrase!(
+                "one in {} unflagged transfers and deposits also goes to manual review",
+                sample
+            );
             self.add(phrase!("sample"), sentence, sample);
         }
     }
@@ -360,12 +364,12 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
     let TravelRules { proof_days, near, near_days, far_days, overdue } = rules;
     let outcome = match overdue {
         ScreeningOutcome::Clear => "it is clear",
-        ScreeningOutcome::Human => "humans decide",
+        ScreeningOutcome::Human => "it goes to manual review",
         ScreeningOutcome::Refuse => "it is refused",
     };
     phrase!(
         "counterparty VASPs have {} working days to respond, and {} in {}; then {}; a proven address \
-         counts for {} days",
+         stays valid for {} days",
         far_days,
         near_days,
         Phrase::join(", ", near),
@@ -401,14 +405,14 @@ fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {
         }
     });
     let clauses = [
-        clause("; only of", assets),
+        clause("; only for assets", assets),
         clause("; only on", networks),
         clause("; only from wallets", wallets),
         clause("; only from tiers", wallet_tiers.iter().map(|tier| tier.name())),
         clause("; only for clients", clients),
         clause("; only for clients of class", classes),
         clause("; only to", destinations),
-        clause("; only asked by", initiators),
+        clause("; only if initiated by", initiators),
         clause("; only above", over.map(|over| VelocityLimit::from(over).text(tokens))),
     ];
     Phrase::join("", clauses)

@@ -59,7 +59,7 @@ impl RuleKind for Cleared {
             );
         }
         let age = duration(*max_age_s);
-        phrase!("compliance must clear it ({}), and signers accept that for {}", check, age)
+        phrase!("compliance must clear it ({}), and the result is valid for {}", check, age)
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {

@@ -13,7 +13,7 @@ impl RuleKind for MakerNotChecker {
     }
 
     fn text(&self, _: &Tokens) -> Phrase {
-        phrase!("who asks does not approve")
+        phrase!("can't be approved by its initiator")
     }
 }
 

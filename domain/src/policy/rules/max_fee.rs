@@ -39,7 +39,7 @@ impl RuleKind for MaxFee {
     fn text(&self, tokens: &Tokens) -> Phrase {
         let Self { asset, max } = *self;
         let max = Phrase::quantity(tokens, max, asset);
-        phrase!("may offer its network at most {} of {}", max, asset)
+        phrase!("may pay a network fee of at most {} of {}", max, asset)
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {

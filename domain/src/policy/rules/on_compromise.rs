@@ -31,8 +31,8 @@ impl RuleKind for Compromise {
 
     fn text(&self, _: &Tokens) -> Phrase {
         let consequence = match self.response {
-            OnCompromise::Refresh => "the others may go on with new shares",
-            OnCompromise::Rotate => "everything goes to another key",
+            OnCompromise::Refresh => "the others may continue with refreshed shares",
+            OnCompromise::Rotate => "all funds must move to another key",
         };
         phrase!("once a participant of its wallet's key is not trusted, {}", consequence)
     }

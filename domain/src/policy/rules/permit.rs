@@ -15,7 +15,7 @@ impl RuleKind for Permit {
     }
 
     fn text(&self, _: &Tokens) -> Phrase {
-        phrase!("may be asked for")
+        phrase!("may be requested")
     }
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {

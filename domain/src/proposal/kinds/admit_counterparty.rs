@@ -15,7 +15,7 @@ impl ProposalAction for Counterparty {
         Message::default()
             .field(
                 "ADMIT",
-                "a counterparty VASP, which then gets names of clients who pay its clients",
+                "a counterparty VASP, which will receive the names of our clients who pay its clients",
             )
             .field("Institution:", name)
             .field("LEI:", lei)

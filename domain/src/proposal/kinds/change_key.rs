@@ -25,7 +25,7 @@ impl ProposalAction for KeyChange {
 
     fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let mut message = Message::default()
-            .field("CHANGE SHARES", phrase!("of key {}, whose public key stays", self.key));
+            .field("CHANGE SHARES", phrase!("of key {}, whose public key is unchanged", self.key));
         if let Ok(active) = state.key(self.key).existing() {
             message = message
                 .field("Protocol:", active.plan.protocol.name())
@@ -35,7 +35,7 @@ impl ProposalAction for KeyChange {
         }
         message.field(
             "Old shares:",
-            "don't combine with new ones, but enough old shares or backup shards still give the key: destroy them",
+            "don't combine with new ones, but enough old shares or backup shards can still recover the key: destroy them",
         )
     }
 }

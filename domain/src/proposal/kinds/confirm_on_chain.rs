@@ -49,7 +49,7 @@ impl ProposalAction for ConfirmOnChain {
         let Self { fact, content } = *self;
         let details = match fact {
             _ if fact_content(state, fact) != Some(content) => {
-                Message::default().field("REJECT:", "the log says something else about it now")
+                Message::default().field("REJECT:", "the log's record of this has changed")
             }
             AttestedFact::Deposit(id) => {
                 deposit_facts(state, names, id).and(block_and_source_addresses(state, id))

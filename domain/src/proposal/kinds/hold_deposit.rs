@@ -85,7 +85,7 @@ impl ProposalAction for HoldDeposit {
                 "that the sender's institution, or the proven owner, has confirmed this address",
             ),
             HeldOutcome::Seized => (
-                "SURRENDER     a deposit to an authority; the client doesn't get it",
+                "SEIZE         a deposit for an authority; the client doesn't get it",
                 "that the order is real, and names this address",
             ),
         };

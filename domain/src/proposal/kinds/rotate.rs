@@ -50,10 +50,10 @@ impl ProposalAction for Rotation {
                 .field("Fee at most:", phrase!("{}, for each transaction", fee(max_fee)))
                 .field("Fees in all:", phrase!("{} at most, {}", fee(fee_total), in_all));
         }
-        let stays = "what is too little, because a transaction must bring 20 times its fee, or of a \
-                     token as much as the policy says";
-        let afterwards = "gives out no address, and pays others only what stays behind, if users approve \
-                          it; what still comes in follows";
+        let stays = "dust, because a transaction must move at least 20 times its fee, or a \
+                     token's minimum sweep";
+        let afterwards = "issues no new addresses; only what stays behind can be withdrawn, with \
+                          approval; later deposits are forwarded";
         message
             .field("Fee account:", describe_fee_account(state, names, fee_account))
             .field("Stays behind:", stays)

@@ -36,7 +36,7 @@ impl ProposalAction for ProposedScreening {
     fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let Self { about, check, record } = self;
         let message = Message::default()
-            .field("CLEAR", "what a check of compliance leaves open, so that it can go on")
+            .field("CLEAR", "a compliance check that needs manual review")
             .field("Check:", check)
             .field("Record:", record);
         match about {

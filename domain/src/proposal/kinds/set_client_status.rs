@@ -44,7 +44,7 @@ impl ProposalAction for SetClientStatus {
 
     fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
         let count = self.clients.len();
-        let retention = "and from then on personal data is kept for some years only";
+        let retention = "which starts the retention period for personal data";
         let message = match &self.status {
             ClientStatus::Active { class, review_by } => Message::default()
                 .field("ADMIT", phrase!("{} clients, who can then withdraw", count))

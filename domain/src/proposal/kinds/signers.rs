@@ -24,7 +24,7 @@ impl ProposalAction for SignerChange {
         let mut message = match self {
             Self::Enroll(enrollment) => enrollment_message(enrollment),
             Self::Retire { signer } => Message::default()
-                .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
+                .line("RETIRE A SIGNER: it holds no key and stops cosigning the log")
                 .field("Signer:", names.id(LabelTarget::Signer(*signer))),
         };
         if let Ok(governance) = state.governance.in_force()

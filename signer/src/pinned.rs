@@ -26,6 +26,7 @@ pub struct TrustAnchor {
 /// Checks an entry against the trust anchor: entry 1 must be the pinned genesis, and any entry that
 /// enrolls this signer must list its real keys.
 pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
+    // This runs for every entry, because a signer can also be enrolled after genesis.
     if recorded.head.position != Position::FIRST {
         return check_enrollment(recorded, pinned);
     }
@@ -72,6 +73,8 @@ pub(crate) fn check_rollback(
     rolled_back: Option<&LogRolledBack>,
 ) -> Result<(), Refusal> {
     let Some(certificate) = rolled_back else { return Ok(()) };
+    // `from` is the last surviving entry, from which the log resumes. The rollback entry must
+    // directly follow it, so no other position needs checking.
     if Some(recorded.head.position) != certificate.rollback.from.position.next() {
         return Ok(());
     }

@@ -149,6 +149,9 @@ impl Function {
     }
 
     /// Checks that a policy with these tokens may add the function to its allowlist.
+    ///
+    /// This rejects every `approve`. Policy validation allows a revocation on a fungible token by
+    /// skipping this check for it (see [`Self::is_revocation`]).
     pub(crate) fn check_admissible(&self, network: Network, tokens: &Tokens) -> Result<(), Reason> {
         let name = self.name();
         let is_forbidden = FORBIDDEN_NAMES.contains(&name)

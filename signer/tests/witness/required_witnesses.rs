@@ -4,6 +4,10 @@
 //!
 //! The fixture has three witnesses: the signer itself and two external ones. The tests probe with a
 //! request to begin a key ceremony, which depends on the entry that approved the key.
+//!
+//! `request_key` approves a 1-of-1 key, and `request_multisig` a 2-of-3 key. `witnessed_by(n)` is a
+//! checkpoint of the log's head with `n` external cosignatures. `reader` starts the signer and
+//! sends it the whole log.
 
 use std::time::SystemTime;
 
@@ -58,6 +62,9 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
 
 /// Two of the three witnesses are enough for a single-signer key, but not for a key with a
 /// threshold of two.
+///
+/// Forking the log must be as hard as stealing the key, so any two checkpoints must share
+/// `threshold` witnesses. That takes `(witnesses + threshold) / 2` cosignatures, rounded up.
 #[test]
 fn a_higher_threshold_needs_more_witnesses() {
     let mut home = SignerHome::connected();

@@ -106,7 +106,7 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
         })
     };
     // Only public chains have a regular block interval; development chains and our own Lightning
-    // node don't.
+    // node don't. `seconds_for(1)` is that interval, or `None` if there is none.
     let public_networks =
         policy.confirmations.keys().filter(|network| network.seconds_for(1).is_some());
     for network in public_networks.filter(|network| !is_observed(network)) {
@@ -243,6 +243,8 @@ fn unsatisfiable(quorums: &Quorums) -> Option<Reason> {
     if quorums.0.is_empty() {
         return None;
     }
+    // `check` rejects a total below two approvals. That isn't a defect of this rule, because other
+    // rules that match a transfer can add the second approval.
     if quorums.approvals() >= 2
         && let Err(refusal) = quorums.check()
     {

@@ -69,6 +69,8 @@ impl RuleKind for Cleared {
         if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
             return check::invalid(reasons::observer_rule_scope_unsupported());
         }
+        // Sanctions lists are set in `compliance.lists` and apply to every transfer. A rule would
+        // wrongly suggest that they apply only within its scope.
         if self.check == ScreeningCheck::Lists {
             return check::invalid(reasons::lists_check_in_rule());
         }

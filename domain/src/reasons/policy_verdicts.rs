@@ -86,6 +86,8 @@ crate::define_reasons! {
     fee_limit_exceeded(max_fee: AssetAmount, limit: AssetAmount) =
         "the max fee of {max_fee} exceeds the limit of {limit}",
         next "Request a lower max fee";
+    approvals_from_group(approvals: usize, group: &Label) =
+        "{approvals} of {group}";
     requires_approvals(approvals: &[Requirement]) =
         "it requires approval by {approvals}";
     maker_checker_enforced() =

@@ -40,7 +40,7 @@ impl fmt::Display for Requirement {
 
 impl IntoReasonParam for Requirement {
     fn into_param(self) -> ReasonParam {
-        self.to_string().into_param()
+        reasons::approvals_from_group(self.approvals.into(), &self.group).into_param()
     }
 }
 

@@ -179,7 +179,7 @@ impl Visit<'_> for Scanner {
             "as_text" => self.add_serialized_by_hand(&call.parse_body().unwrap()),
             // `generated_types` lists the spellings of the first three. The others declare none.
             "networks" | "proposal_kinds" | "rules" | "all_events" | "ids" | "macro_rules"
-            | "validated" | "error_codes" => {}
+            | "validated" | "error_codes" | "catalog" | "define_reasons" | "params" => {}
             name => panic!(
                 "{}: `{name}!` may declare serialized types. Pin them in `generated_types`, and \
                  add the macro to this `match`",

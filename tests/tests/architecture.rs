@@ -190,6 +190,10 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         ],
     ),
     ("what other software has below a seed (BIP 32 to 86)", &["chains/src/hd/"]),
+    (
+        "the wording of messages, which has no logic",
+        &["commands/src/reasons/", "domain/src/reasons/"],
+    ),
     ("what a peg-out is", &["projections/src/projections/deposits.rs"]),
     ("what each cryptographic library is for", &["projections/src/evidence/modules.rs"]),
 ];

@@ -77,9 +77,9 @@ strongroom_domain::define_reasons! {
         next "Wait for lower fees, or close the token in the policy";
     awaiting_inclusion() =
         "waiting for a block to include the transaction";
-    awaiting_lightning_node() =
+    awaiting_own_node() =
         "waiting for the Lightning node";
-    lightning_intervention_needed(advice: &str) =
+    own_node_intervention_needed(advice: &str) =
         "the Lightning node needs manual intervention",
         next "Follow the Lightning gate's advice: {advice}";
     stuck_approvals_consumed() =
@@ -107,7 +107,7 @@ strongroom_domain::define_reasons! {
         "attempt {attempt} is on chain as transaction {txid}",
         next "If this persists, look up the transaction, because the log doesn't record it as \
          signed";
-    lightning_undeliverable() =
+    own_node_payment_undeliverable() =
         "the Lightning node can't deliver the transfer",
         next "Open a channel, or wait. If it stays undeliverable, the transfer ends \
          automatically";

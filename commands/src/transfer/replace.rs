@@ -101,11 +101,10 @@ impl Transfers {
         let reason = match delay {
             None => reasons::awaiting_inclusion(),
             Some(PendingReason { reason, action: None }) => {
-                reasons::awaiting_lightning_node().with_diagnostic(reason)
+                reasons::awaiting_own_node().with_diagnostic(reason)
             }
             Some(PendingReason { reason, action: Some(action) }) => {
-                let reason =
-                    reasons::lightning_intervention_needed(&action).with_diagnostic(reason);
+                let reason = reasons::own_node_intervention_needed(&action).with_diagnostic(reason);
                 return Ok(self.alert(reason, Role::Officer));
             }
         };

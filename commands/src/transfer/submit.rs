@@ -92,7 +92,8 @@ impl Transfers {
             return Ok(alert);
         }
         if rejection.reason == RejectionReason::Undeliverable {
-            let reason = reasons::lightning_undeliverable().with_diagnostic(&rejection.message);
+            let reason =
+                reasons::own_node_payment_undeliverable().with_diagnostic(&rejection.message);
             return Ok(self.alert(reason, Role::Initiator));
         }
         let reason = reasons::stuck_rejected_by_node(rejection_name(rejection.reason))

@@ -26,7 +26,7 @@ fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode)
     let gas_station = state.policy()?.gas_station.get(&network);
     let node = gas_station.and_then(|gas_station| Some((gas_station, gas_station.node.as_ref()?)));
     node.ok_or_else(|| {
-        let reason = reasons::lightning_node_not_configured(network);
+        let reason = reasons::own_node_not_configured(network);
         Refusal::new(ErrorCode::OwnNode, reason)
     })
 }
@@ -54,7 +54,7 @@ fn headroom_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, 
     let asset = wallet.network.native_asset();
     let policy = state.policy()?;
     let Some(max_balance) = policy.max_balance(id, (wallet.network, wallet.tier), asset) else {
-        return ErrorCode::OwnNode.refuse(reasons::lightning_max_balance_missing(id));
+        return ErrorCode::OwnNode.refuse(reasons::own_node_max_balance_missing(id));
     };
     let room = limit.min(max_balance.max).checked_sub(node_balance(state, wallet.network));
     Ok(room.unwrap_or(Amount::ZERO))
@@ -105,7 +105,7 @@ pub(super) fn check_owner(
     if owner == Some(*account) {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(reasons::lightning_omnibus_owner_invalid(*account))
+    ErrorCode::OwnNode.refuse(reasons::own_node_omnibus_owner_invalid(*account))
 }
 
 /// Refuses a deposit that exceeds the node's room, because a compromised gate could have invented
@@ -143,7 +143,7 @@ pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Re
     {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(reasons::lightning_deposit_already_spent(account))
+    ErrorCode::OwnNode.refuse(reasons::own_node_deposit_already_spent(account))
 }
 
 /// Refuses an inflow that exceeds the node's room. Always passes on networks without an own node.
@@ -167,7 +167,7 @@ fn check_inflow(
     if amount <= room {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(reasons::lightning_inflow_above_limit(
+    ErrorCode::OwnNode.refuse(reasons::own_node_inflow_above_limit(
         network.native_asset().amount(amount),
         network.native_asset().amount(room),
     ))
@@ -185,7 +185,7 @@ pub(super) fn check_withdrawal(state: &State, intent: &Intent) -> Result<(), Ref
         if is_refill && intent.network != *network {
             let room = refill_headroom(state, *network, &intent.destination)?;
             if intent.account != gas_station.account || intent.amount > room {
-                return ErrorCode::OwnNode.refuse(reasons::lightning_refill_not_permitted(
+                return ErrorCode::OwnNode.refuse(reasons::own_node_refill_not_permitted(
                     intent.asset.amount(room),
                     gas_station.account,
                 ));
@@ -222,7 +222,7 @@ fn check_covered(
     let available = state.active_account(account)?.available();
     let must_keep = node_balance(state, network);
     if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
-        return ErrorCode::OwnNode.refuse(reasons::lightning_cover_required(
+        return ErrorCode::OwnNode.refuse(reasons::own_node_cover_required(
             account,
             network.native_asset().amount(must_keep),
         ));

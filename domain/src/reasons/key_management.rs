@@ -95,7 +95,7 @@ crate::define_reasons! {
         next "Propose a higher total";
     rotation_to_same_wallet() =
         "a wallet can't be its own successor";
-    rotation_of_lightning_wallet() =
+    rotation_of_own_node() =
         "rotation transfers can't move the funds of a Lightning node",
         next "Withdraw them to an on-chain wallet instead";
     successor_on_other_network(successor: WalletId, network: Network, expected: Network) =

@@ -3,25 +3,25 @@
 use crate::{AccountId, Address, Network, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
-    lightning_node_not_configured(network: Network) =
+    own_node_not_configured(network: Network) =
         "the policy has no Lightning node for {network}",
         next "Add `node` to the network's `gas_station` in the policy";
-    lightning_max_balance_missing(wallet: WalletId) =
+    own_node_max_balance_missing(wallet: WalletId) =
         "the policy sets no max balance for the Lightning wallet {wallet}",
         next "Add a `max_balance` rule for it";
-    lightning_omnibus_owner_invalid(account: AccountId) =
+    own_node_omnibus_owner_invalid(account: AccountId) =
         "the wallet's first address receives refills, so it must belong to the institution",
         next "Create an address for account {account} before any other";
-    lightning_deposit_already_spent(account: AccountId) =
+    own_node_deposit_already_spent(account: AccountId) =
         "the deposit can't be reverted, because account {account} has spent it",
         next "Fund the account first";
-    lightning_inflow_above_limit(amount: AssetAmount, headroom: AssetAmount) =
+    own_node_inflow_above_limit(amount: AssetAmount, headroom: AssetAmount) =
         "the Lightning node can receive only {headroom} more, not {amount}",
         next "If the node itself shows these funds, propose a higher max balance";
-    lightning_refill_not_permitted(headroom: AssetAmount, account: AccountId) =
+    own_node_refill_not_permitted(headroom: AssetAmount, account: AccountId) =
         "the Lightning node can be refilled with at most {headroom}, and only from the \
          institution's account {account}";
-    lightning_cover_required(account: AccountId, required: AssetAmount) =
+    own_node_cover_required(account: AccountId, required: AssetAmount) =
         "account {account} must keep {required} to cover the Lightning node's balance";
     channel_transfer_invalid() =
         "a channel operation must stay within the wallet's own node, and can't subtract its fee \

@@ -44,7 +44,7 @@ crate::define_reasons! {
         "the price source has changed, or older prices would be accepted";
     gas_station_loosened() =
         "a gas station is new, uses another account, or may spend more";
-    lightning_node_loosened() =
+    own_node_loosened() =
         "the Lightning node was added or removed, or has a new funding address or new peers";
     compliance_setting_changed(setting: &str) =
         "`compliance.{setting}` has changed";

@@ -44,7 +44,7 @@ crate::define_reasons! {
         "`confirmations` must be at least 1 for every network";
     finalized_before_confirmed() =
         "a network's `finalized_after` requires its `confirmations`, and can't be lower than them";
-    lightning_confirmations_not_one() =
+    own_node_confirmations_not_one() =
         "`confirmations` and `finalized_after` must be 1 on Lightning, where payments are final \
          immediately";
     gas_station_limits_invalid() =

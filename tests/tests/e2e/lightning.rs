@@ -347,7 +347,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
     });
     strongroom.networks.lightning_mut().end_turn();
     let client = strongroom.desk.initiator();
-    strongroom.desk.await_alert("lightning_undeliverable");
+    strongroom.desk.await_alert("own_node_payment_undeliverable");
     assert_eq!(
         strongroom.desk.available(&custody.account),
         PAID / 2 - max_fee - 1,

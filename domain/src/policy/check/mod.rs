@@ -174,7 +174,7 @@ impl Policy {
         // to anything still waiting for a second block.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
-            return invalid(reasons::lightning_confirmations_not_one());
+            return invalid(reasons::own_node_confirmations_not_one());
         }
         self.check_tokens()?;
         if self.gas_station.values().any(|gas_station| {

@@ -194,7 +194,7 @@ impl Policy {
             }
         };
         if self.gas_station.keys().chain(old.gas_station.keys()).any(is_other_node) {
-            return refuse_loosening(reasons::lightning_node_loosened());
+            return refuse_loosening(reasons::own_node_loosened());
         }
         Ok(())
     }

@@ -84,7 +84,7 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     let old = state.active_wallet(wallet)?;
     let new = state.active_wallet(successor)?;
     if old.network.has_own_node() {
-        return refuse(reasons::rotation_of_lightning_wallet());
+        return refuse(reasons::rotation_of_own_node());
     }
     if old.network != new.network {
         return refuse(reasons::successor_on_other_network(successor, new.network, old.network));

@@ -165,7 +165,7 @@ impl Withdrawals {
         let requesting = async move {
             let sender = &sender;
             let request = |()| async move {
-                sender.send(self.request_withdrawal().await).await.expect("approvers")
+                sender.send(self.request_withdrawal().await).await.expect("approvers");
             };
             turns(count, per_second).for_each_concurrent(clients, request).await;
         };

@@ -315,7 +315,7 @@ fn values_beyond_a_limit_are_refused() {
             add(
                 p,
                 Approvals { require: vec![approvals_from(1, "desk"), approvals_from(2, "desk")] },
-            )
+            );
         },
     ];
     for (n, change) in changes.iter().enumerate() {

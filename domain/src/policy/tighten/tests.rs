@@ -90,7 +90,7 @@ fn a_policy_with_any_stricter_part_is_tighter() {
                 p,
                 "b-desk",
                 Approvals { require: vec![approvals_from(3, "desk"), approvals_from(1, "board")] },
-            )
+            );
         },
         |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(9) }),
         |p| max(p, 499, DAY),
@@ -146,7 +146,7 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
                 p,
                 "b-desk",
                 Approvals { require: vec![approvals_from(1, "desk"), approvals_from(3, "board")] },
-            )
+            );
         },
         |p| set_effect(p, "b-desk", Approvals { require: vec![approvals_from(4, "board")] }),
         |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(11) }),

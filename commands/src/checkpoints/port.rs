@@ -2,6 +2,7 @@
 //! the newest checkpoint.
 
 use crate::PortError;
+use strongroom_domain::Reason;
 use strongroom_eventlog::{Digest, LogVerifier, TreeHead};
 use strongroom_store::BoxFuture;
 
@@ -43,11 +44,11 @@ pub enum CosignOutcome {
     /// The witness cosigned another size last.
     Conflict { size: u64 },
     /// The witness can't be reached, or can't work now.
-    Unavailable(String),
+    Unavailable(Reason),
     /// The witness doesn't cosign, for a reason that says nothing about the log.
-    Refused(String),
+    Refused(Reason),
     /// The witness has another history of this log. A human must find out why.
-    Fork(String),
+    Fork(Reason),
 }
 
 /// A witness of the log, which cosigns only checkpoints that continue what it saw before (C2SP

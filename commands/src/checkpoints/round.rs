@@ -166,14 +166,14 @@ impl Draft {
                     }
                     can_retry = false;
                 }
-                CosignOutcome::Unavailable(message) => {
-                    return Err(reasons::witness_unavailable().with_diagnostic(message).into());
+                CosignOutcome::Unavailable(cause) => {
+                    return Err(reasons::witness_unavailable(cause).into());
                 }
-                CosignOutcome::Refused(message) => {
-                    return Err(reasons::witness_refused().with_diagnostic(message).into());
+                CosignOutcome::Refused(cause) => {
+                    return Err(reasons::witness_refused(cause).into());
                 }
-                CosignOutcome::Fork(message) => {
-                    let reason = reasons::witness_saw_fork().with_diagnostic(message);
+                CosignOutcome::Fork(cause) => {
+                    let reason = reasons::witness_saw_fork(cause);
                     return Err(Silence { reason, is_fork: true });
                 }
             }

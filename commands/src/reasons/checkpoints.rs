@@ -1,4 +1,7 @@
 //! Why the log has no witnessed checkpoint. "It" is the witness that the enclosing reason names.
+//!
+//! A reason that wraps a witness's own needs a next step. Otherwise it would inherit the witness's,
+//! and a malicious signer could choose what an alert tells operators to do.
 
 use strongroom_domain::Reason;
 
@@ -45,12 +48,15 @@ strongroom_domain::define_reasons! {
         "a newer checkpoint superseded this one";
     witness_size_conflict(size: u64) =
         "it reports that it last cosigned a checkpoint of size {size}";
-    witness_unavailable() =
-        "it is unavailable";
-    witness_refused() =
-        "it refused to cosign";
-    witness_saw_fork() =
-        "it has seen a different history of the log";
+    witness_unavailable(cause: Reason) =
+        "it is unavailable: {cause}",
+        next "If this persists, check that the witness is running and reachable";
+    witness_refused(cause: Reason) =
+        "it refused to cosign: {cause}",
+        next "Check the witness's process log, or contact its operator";
+    witness_saw_fork(cause: Reason) =
+        "it has seen a different history of the log: {cause}",
+        next "Find out whether the server's log was restored from a backup or tampered with";
     witness_ahead_of_log(cosigned: u64, end: u64) =
         "it has cosigned {cosigned} entries, but this log ends at entry {end}, so this log is an \
          older copy";

@@ -27,12 +27,12 @@ impl SignerWitness {
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
             Err(SignerCallError::OtherLog { reason, .. }) => {
-                return CosignOutcome::Fork(reason.to_string());
+                return CosignOutcome::Fork(reason);
             }
             Err(SignerCallError::Unreachable { reason, .. }) => {
-                return CosignOutcome::Unavailable(reason.to_string());
+                return CosignOutcome::Unavailable(reason);
             }
-            Err(error) => return CosignOutcome::Unavailable(error.to_string()),
+            Err(error) => return CosignOutcome::Unavailable(error.reason()),
         };
         let request = SignerRequest::Cosign {
             old: submission.old,
@@ -41,7 +41,7 @@ impl SignerWitness {
         };
         match link.request(&request).await {
             Ok(response) => self.judge(response),
-            Err(error) => CosignOutcome::Unavailable(error.to_string()),
+            Err(error) => CosignOutcome::Unavailable(error.reason()),
         }
     }
 
@@ -52,14 +52,16 @@ impl SignerWitness {
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.code) => {
                 self.peer.report_other_log(refusal.reason.clone());
-                CosignOutcome::Fork(refusal.to_string())
+                CosignOutcome::Fork(refusal.reason)
             }
-            SignerResponse::Refused(refusal) => CosignOutcome::Refused(refusal.to_string()),
-            SignerResponse::Unavailable { reason } => CosignOutcome::Unavailable(reason),
+            SignerResponse::Refused(refusal) => CosignOutcome::Refused(refusal.reason),
+            SignerResponse::Unavailable { reason } => CosignOutcome::Unavailable(
+                reasons::signer_reports_unavailable().with_diagnostic(reason),
+            ),
             SignerResponse::Corrupt { reason, .. } => {
-                CosignOutcome::Refused(reasons::signer_reports_corruption(reason).to_string())
+                CosignOutcome::Refused(reasons::signer_reports_corruption(reason))
             }
-            _ => CosignOutcome::Refused(reasons::response_unexpected().to_string()),
+            _ => CosignOutcome::Refused(reasons::response_unexpected()),
         }
     }
 }

@@ -17,4 +17,8 @@ strongroom_domain::define_reasons! {
         next "List the replicas in that setting. With Patroni, enable synchronous_mode and \
               synchronous_mode_strict";
     trace_export_rejected(status: u16) = "the trace collector returned HTTP {status}";
+    witness_request_failed() = "the HTTP request failed";
+    witness_http_status(status: u16) = "it returned HTTP {status}";
+    witness_does_not_know_log() = "it doesn't know this log (HTTP 404)";
+    witness_has_other_log_keys() = "it has different public keys for this log (HTTP 403)";
 }

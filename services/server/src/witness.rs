@@ -13,6 +13,7 @@ use strongroom_store::BoxFuture;
 use crate::{
     ServeError,
     http_client::{self, HttpError},
+    reasons,
 };
 
 /// A response has a few signature lines.
@@ -66,28 +67,25 @@ fn body(submission: &Submission) -> String {
 }
 
 fn judge(status: StatusCode, is_size: bool, text: String) -> CosignOutcome {
-    let quoted = || {
-        let words: String = text.trim().escape_debug().take(MAX_QUOTED_CHARS).collect();
-        format!("{status}: {words}")
-    };
+    let excerpt: String = text.trim().chars().take(MAX_QUOTED_CHARS).collect();
+    let http_status = || reasons::witness_http_status(status.as_u16()).with_diagnostic(&excerpt);
     match status {
         StatusCode::OK => CosignOutcome::Cosigned(text),
         StatusCode::CONFLICT if is_size => match text.trim_end().parse() {
             Ok(size) => CosignOutcome::Conflict { size },
-            Err(_) => CosignOutcome::Refused(quoted()),
+            Err(_) => CosignOutcome::Refused(http_status()),
         },
         // Our proof is right, so the witness has seen another log with this name.
-        StatusCode::UNPROCESSABLE_ENTITY => CosignOutcome::Fork(quoted()),
+        StatusCode::UNPROCESSABLE_ENTITY => CosignOutcome::Fork(http_status()),
         StatusCode::NOT_FOUND => {
-            CosignOutcome::Refused(format!("the witness doesn't know this log ({})", quoted()))
+            CosignOutcome::Refused(reasons::witness_does_not_know_log().with_diagnostic(&excerpt))
         }
-        StatusCode::FORBIDDEN => CosignOutcome::Refused(format!(
-            "the witness knows other keys of this log ({})",
-            quoted()
-        )),
-        StatusCode::TOO_MANY_REQUESTS => CosignOutcome::Unavailable(quoted()),
-        other if other.is_server_error() => CosignOutcome::Unavailable(quoted()),
-        _ => CosignOutcome::Refused(quoted()),
+        StatusCode::FORBIDDEN => {
+            CosignOutcome::Refused(reasons::witness_has_other_log_keys().with_diagnostic(&excerpt))
+        }
+        StatusCode::TOO_MANY_REQUESTS => CosignOutcome::Unavailable(http_status()),
+        other if other.is_server_error() => CosignOutcome::Unavailable(http_status()),
+        _ => CosignOutcome::Refused(http_status()),
     }
 }
 
@@ -98,9 +96,9 @@ impl Witness for HttpWitness {
 
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(async {
-            self.request(submission)
-                .await
-                .unwrap_or_else(|error| CosignOutcome::Unavailable(error.to_string()))
+            self.request(submission).await.unwrap_or_else(|error| {
+                CosignOutcome::Unavailable(reasons::witness_request_failed().with_diagnostic(error))
+            })
         })
     }
 }
@@ -138,8 +136,12 @@ mod tests {
                 "{status} {text}"
             );
         }
-        for status in [403, 404, 302] {
-            assert!(matches!(judged(status, false, "no"), CosignOutcome::Refused(_)), "{status}");
+        for (status, reason) in [
+            (403, reasons::witness_has_other_log_keys()),
+            (404, reasons::witness_does_not_know_log()),
+            (302, reasons::witness_http_status(302)),
+        ] {
+            assert_eq!(judged(status, false, "no"), CosignOutcome::Refused(reason));
         }
         for status in [429, 500, 503] {
             assert!(

@@ -299,11 +299,22 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     assert_eq!(shown.text.matches('\u{2014}').count(), 2 + 3, "{}", shown.text);
 }
 
+#[test]
+fn a_witness_cannot_choose_the_next_step() {
+    let injected = reasons::signer_reports_corruption(reasons::response_unexpected());
+    assert!(injected.next_step_template().is_some());
+    for wrap in [reasons::witness_unavailable, reasons::witness_refused, reasons::witness_saw_fork]
+    {
+        assert_ne!(wrap(injected.clone()).next_step_template(), injected.next_step_template());
+    }
+}
+
 fn assert_witnesses_away(reason: &Reason, count: u64, needed: u64) {
     assert_eq!(reason.code(), "cosignatures_missing");
     assert_eq!(reason.param("count"), Some(&ReasonParam::Number(count)));
     assert_eq!(reason.param("needed"), Some(&ReasonParam::Number(needed)));
     let Some(ReasonParam::List(witnesses)) = reason.param("witnesses") else { panic!("{reason}") };
-    let is_away = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.diagnostic() == Some("away"));
+    let away = reasons::witness_unavailable(reasons::signer_reports_unavailable());
+    let is_away = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.cause() == Some(&away));
     assert!(witnesses.iter().any(is_away), "{reason}");
 }

@@ -2,7 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use strongroom_commands::checkpoints::{CosignOutcome, Submission, Witness};
+use strongroom_commands::{
+    checkpoints::{CosignOutcome, Submission, Witness},
+    reasons,
+};
 use strongroom_domain_testkit::{
     checkpoints::signer_witness,
     names::{LOG, clock},
@@ -92,7 +95,7 @@ impl TestWitness {
     fn judge(&self, submission: &Submission) -> CosignOutcome {
         let mood = *self.0.mood.borrow();
         if mood == Mood::Away {
-            return CosignOutcome::Unavailable("away".to_owned());
+            return CosignOutcome::Unavailable(reasons::signer_reports_unavailable());
         }
         let request = AddCheckpoint {
             old: submission.old,
@@ -116,9 +119,11 @@ impl TestWitness {
             }
             Err(WitnessRefusal::Conflict { size }) => CosignOutcome::Conflict { size },
             Err(refusal @ WitnessRefusal::Inconsistent(_)) => {
-                CosignOutcome::Fork(refusal.to_string())
+                CosignOutcome::Fork(reasons::checkpoint_note_invalid().with_diagnostic(refusal))
             }
-            Err(refusal) => CosignOutcome::Refused(refusal.to_string()),
+            Err(refusal) => {
+                CosignOutcome::Refused(reasons::checkpoint_note_invalid().with_diagnostic(refusal))
+            }
         }
     }
 }

@@ -369,20 +369,29 @@ mod tests {
 
     #[test]
     fn a_key_has_one_spelling() {
-        let wrong = |vkey: &str| vkey.parse::<VerifierKey>().unwrap_err().to_string();
-        assert!(wrong("").contains("a key is written"));
-        assert!(wrong("name+00000000").contains("a key is written"));
-        assert!(wrong("name+00000000+").contains("a key is written"));
-        assert!(wrong("name+00000000+!").contains("a key is written"));
-        assert!(wrong(&VKEY.replace("foo", "f oo")).contains("a key's name"));
-        assert!(wrong(&VKEY.replace("foo", "fop")).contains("has the id"));
-        assert!(wrong(&VKEY.replace("530d903a", "530D903A")).contains("has the id 530d903a"));
-        assert!(wrong("name+00000000+Av8=").contains("type 0x02 are not supported"));
-        assert!(wrong("name+00000000+Af8=").contains("has 32 bytes, this has 1"));
+        let wrong = |vkey: &str| vkey.parse::<VerifierKey>().unwrap_err();
+        assert_eq!(wrong(""), KeyError::Shape);
+        assert_eq!(wrong("name+00000000"), KeyError::Shape);
+        assert_eq!(wrong("name+00000000+"), KeyError::Shape);
+        assert_eq!(wrong("name+00000000+!"), KeyError::Shape);
+        assert!(matches!(wrong(&VKEY.replace("foo", "f oo")), KeyError::Name(_)));
+        assert!(matches!(wrong(&VKEY.replace("foo", "fop")), KeyError::Id { .. }));
+        assert!(matches!(
+            wrong(&VKEY.replace("530d903a", "530D903A")),
+            KeyError::Id { expected, .. } if expected.to_string() == "530d903a"
+        ));
+        assert_eq!(wrong("name+00000000+Av8="), KeyError::Algorithm { actual: 2 });
+        assert_eq!(
+            wrong("name+00000000+Af8="),
+            KeyError::Length { algorithm: KeyAlgorithm::Ed25519, actual: 1 }
+        );
         let weak = VerifierKey::new(name("name"), KeyAlgorithm::Ed25519, &[0; 32]);
         assert_eq!(weak.unwrap_err(), KeyError::Weak);
         let short = VerifierKey::new(name("name"), KeyAlgorithm::MlDsa44Cosignature, &[0; 1311]);
-        assert!(short.unwrap_err().to_string().contains("0x06 has 1312 bytes, this has 1311"));
+        assert_eq!(
+            short.unwrap_err(),
+            KeyError::Length { algorithm: KeyAlgorithm::MlDsa44Cosignature, actual: 1311 }
+        );
     }
 
     #[test]

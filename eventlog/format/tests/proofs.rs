@@ -21,9 +21,10 @@ use strongroom_eventlog::export::ExportReader;
 use strongroom_eventlog::tree::{prove_consistency, prove_inclusion};
 use strongroom_eventlog::witness::{SIZE_CONTENT_TYPE, accept};
 use strongroom_eventlog::{
-    AddCheckpoint, Checkpoint, Digest, Frontier, KeyName, LogKeys, LogVerifier, Note, NoteError,
-    Payload, ProofError, Receipt, ReceiptError, Tile, Tiles, Timestamp, TreeHead, UnprovenReceipt,
-    WitnessKey, WitnessPolicy, WitnessRefusal, WitnessedCheckpointError, cosignature, leaf_hash,
+    AddCheckpoint, Checkpoint, Digest, Frontier, KeyName, LogKeys, LogSignatureError, LogVerifier,
+    Note, NoteError, Payload, ProofError, Receipt, ReceiptError, RequestError, Tile, Tiles,
+    Timestamp, TreeHead, UnprovenReceipt, WitnessKey, WitnessPolicy, WitnessRefusal,
+    WitnessedCheckpointError, cosignature, leaf_hash,
 };
 
 const CHECKPOINT: &str = include_str!("golden/checkpoint.txt");
@@ -340,7 +341,7 @@ fn non_canonical_checkpoints_are_rejected() {
 fn our_checkpoints_have_no_extension_lines() {
     let extended = CHECKPOINT.replacen("\n\n", "\nextension\n\n", 1);
     let error = policy().witnessed_checkpoint(&extended.parse().unwrap()).unwrap_err();
-    assert!(error.to_string().contains("extension lines"), "{error}");
+    assert_eq!(error, WitnessedCheckpointError::Log(LogSignatureError::Extensions));
 }
 
 #[test]
@@ -416,14 +417,15 @@ fn a_witness_responds_with_the_statuses_of_the_protocol() {
 fn non_canonical_witness_requests_are_rejected() {
     let wrong = |from: &str, to: &str| {
         assert!(ADD_CHECKPOINT.contains(from), "{from}");
-        ADD_CHECKPOINT.replacen(from, to, 1).parse::<AddCheckpoint>().unwrap_err().to_string()
+        ADD_CHECKPOINT.replacen(from, to, 1).parse::<AddCheckpoint>().unwrap_err()
     };
-    assert!(wrong("old 3", "old 03").contains("must begin with 'old <size>'"));
-    assert!(wrong("old 3", "3").contains("must begin with 'old <size>'"));
-    assert!(wrong("old 3\n", "old 3\nAAAA\n").contains("line 1 of the consistency proof"));
-    assert!(wrong("\n\n", "\n").contains("of the consistency proof"));
+    assert_eq!(wrong("old 3", "old 03"), RequestError::Old);
+    assert_eq!(wrong("old 3", "3"), RequestError::Old);
+    assert_eq!(wrong("old 3\n", "old 3\nAAAA\n"), RequestError::Proof { line: 1 });
+    assert!(matches!(wrong("\n\n", "\n"), RequestError::Proof { .. }));
     let lines = format!("old 3\n{}", line_of_zeros().repeat(60));
-    assert!(wrong("old 3\n", &lines).contains("at most 63 lines"));
+    assert_eq!(wrong("old 3\n", &lines), RequestError::TooLong);
+    assert!(RequestError::TooLong.to_string().contains("63"), "the limit of C2SP tlog-witness");
     assert!("old 3\n".parse::<AddCheckpoint>().is_err());
     assert!("old 3\n\n".parse::<AddCheckpoint>().is_err());
 }

@@ -65,20 +65,19 @@ fn the_governance_threshold_must_be_a_majority() {
 
 #[test]
 fn a_key_or_name_can_belong_to_only_one_witness() {
-    let make = |keys: Vec<VerifierKey>| {
-        WitnessPolicy::majority(log().verifier(), keys, 2).unwrap_err().to_string()
-    };
+    let make =
+        |keys: Vec<VerifierKey>| WitnessPolicy::majority(log().verifier(), keys, 2).unwrap_err();
     let [first, second] = [witness(1).verifier().clone(), witness(2).verifier().clone()];
-    assert!(make(vec![first.clone(), first.clone()]).contains("the same name or key"));
+    assert!(matches!(make(vec![first.clone(), first.clone()]), PolicyError::Repeated { .. }));
     let renamed =
         VerifierKey::new(name("other"), KeyAlgorithm::Ed25519Cosignature, first.bytes()).unwrap();
-    assert!(make(vec![first.clone(), renamed]).contains("the same name or key"));
+    assert!(matches!(make(vec![first.clone(), renamed]), PolicyError::Repeated { .. }));
     let same_name =
         VerifierKey::new(first.name().clone(), first.algorithm(), second.bytes()).unwrap();
-    assert!(make(vec![first.clone(), same_name]).contains("the same name or key"));
+    assert!(matches!(make(vec![first.clone(), same_name]), PolicyError::Repeated { .. }));
     let [ed25519, ml_dsa_44] = log().verifier().keys().map(Clone::clone);
-    assert!(make(vec![first.clone(), ml_dsa_44]).contains("another witness or the log"));
-    assert!(make(vec![first, ed25519]).contains("not a witness's key"));
+    assert!(matches!(make(vec![first.clone(), ml_dsa_44]), PolicyError::Repeated { .. }));
+    assert!(matches!(make(vec![first, ed25519]), PolicyError::NotAWitness { .. }));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! and 389. `chains/tests/vectors/SOURCES.md` documents their sources.
 
 use super::{super::script::scripts, ScriptType};
-use crate::bitcoin::multisig::{Descriptor, KeyExpression};
+use crate::bitcoin::multisig::{Descriptor, DescriptorError, KeyExpression};
 use bitcoin::{
     ScriptBuf,
     bip32::{DerivationPath, Xpriv, Xpub},
@@ -125,8 +125,7 @@ fn bip_380_checksums() {
         "raw(deedbeef)##9f8spxm",
         "raw(Ü)#00000000",
     ] {
-        let error = Descriptor::import(text).unwrap_err().to_string();
-        assert!(error.contains("checksum"), "{text}: {error}");
+        assert_eq!(Descriptor::import(text), Err(DescriptorError::Checksum), "{text}");
     }
     // With a valid checksum, the import gets as far as rejecting the descriptor type.
     let error = Descriptor::import("raw(deadbeef)#89f8spxm").unwrap_err().to_string();

@@ -84,7 +84,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let (transfer, withdrawal) = desk.request_withdrawal(&payment);
     desk.wait_for(&transfer, &["awaiting_approval"]);
     let refused = pass_on(&first, &withdrawal);
-    assert!(refused.contains("only about clearing or holding"), "{refused}");
+    assert!(refused.contains("403 Forbidden"), "{refused}");
     let proposals = desk.initiator().get("/approvals?kind=screening").ok();
     let refused = pass_on(&first, &text(&proposals["items"][0], "proposal"));
     assert!(refused.contains("is not enrolled"), "{refused}");

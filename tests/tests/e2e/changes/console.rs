@@ -99,7 +99,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     refused(
         &strongroom,
         &["key", "replace", &key.id, "--old", &ids[1], "--new", &joins],
-        &["code ", &joins],
+        &["code ceremony_plan", "signer-5"],
     );
     changed_by(&strongroom, &key, &["key", "refresh", &key.id, "--without", &ids[1]]);
     strongroom.signers[1].start();

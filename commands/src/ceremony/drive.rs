@@ -20,6 +20,7 @@ use strongroom_domain::{
     Actor, Bytes, Command, ErrorCode, KeyId, Reason, Refusal, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
     protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse},
+    reason::{IntoReasonParam as _, ReasonParam},
 };
 
 /// Encrypted messages, by the signer that sent them or gets them.
@@ -73,6 +74,22 @@ impl Ceremonies {
         self.record(Command::FailCeremony { key, reason }, Actor::Worker).await
     }
 
+    /// Lists the witnesses that haven't cosigned this entry: signers by ID, so that they are rendered
+    /// by label, and external witnesses by key name.
+    fn missing_witnesses(&self, position: u64) -> Vec<ReasonParam> {
+        let health = self.checkpoints.health();
+        self.bus.read(|state| {
+            let signer = |name: &str| {
+                let governance = state.governance.in_force().ok()?;
+                governance.signers.keys().copied().find(|id| governance.witness_name(*id) == name)
+            };
+            let missing = health.missing_witnesses(position);
+            missing
+                .map(|name| signer(name).map_or_else(|| name.into_param(), SignerId::into_param))
+                .collect()
+        })
+    }
+
     /// Sends a request to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
@@ -88,9 +105,9 @@ impl Ceremonies {
         let at_least = self.checkpoints.wait_for_witnessed_head(key).await;
         let at_least = at_least.map_err(|error| {
             // The error's own reason isn't in the domain's catalog, so it can't go into the log.
-            let silent = self.checkpoints.health().silent.into_keys().collect();
+            let missing = self.missing_witnesses(error.position);
             Stop::wait(
-                reasons::ceremony_awaits_witnesses(error.position, silent)
+                reasons::ceremony_awaits_witnesses(error.position, missing)
                     .with_diagnostic(error.reason),
             )
         })?;

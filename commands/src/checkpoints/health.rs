@@ -24,6 +24,19 @@ pub struct Health {
     pub forks: BTreeSet<String>,
     /// When each witness last cosigned, since the start.
     pub cosigned_at: BTreeMap<String, SystemTime>,
+    /// The largest checkpoint that each witness has cosigned since the start, or 0.
+    cosigned_size: BTreeMap<String, u64>,
+}
+
+impl Health {
+    /// Returns the witnesses that are silent or haven't cosigned this entry. Unlike
+    /// [`Self::silent`], it includes one that hangs but whose request hasn't timed out yet.
+    pub(crate) fn missing_witnesses(&self, position: u64) -> impl Iterator<Item = &String> {
+        let sizes = self.cosigned_size.iter();
+        sizes
+            .filter(move |(name, size)| **size < position || self.silent.contains_key(*name))
+            .map(|(name, _)| name)
+    }
 }
 
 /// Explains why a checkpoint has only `count` cosignatures.
@@ -84,14 +97,18 @@ impl SharedHealth {
             health.silent.retain(|name, _| named.contains(name));
             health.forks.retain(|name| named.contains(name));
             health.cosigned_at.retain(|name, _| named.contains(name));
+            let size = |name| health.cosigned_size.get(name).copied().unwrap_or_default();
+            health.cosigned_size = named.iter().map(|name| (name.clone(), size(name))).collect();
         });
     }
 
-    pub(super) fn cosigned(&self, witness: &str) {
+    pub(super) fn cosigned(&self, witness: &str, size: u64) {
         self.update(|health| {
             health.forks.remove(witness);
             health.silent.remove(witness);
             health.cosigned_at.insert(witness.to_owned(), SystemTime::now());
+            let largest = health.cosigned_size.entry(witness.to_owned()).or_default();
+            *largest = size.max(*largest);
         });
     }
 
@@ -109,5 +126,19 @@ impl SharedHealth {
 
     fn update<T>(&self, change: impl FnOnce(&mut Health) -> T) -> T {
         change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hanging_witness_is_missing_before_its_request_times_out() {
+        let health = SharedHealth::default();
+        health.retain_witnesses(&["hanging", "never", "prompt"].map(String::from).into());
+        health.cosigned("hanging", 6);
+        health.cosigned("prompt", 7);
+        assert_eq!(health.now().missing_witnesses(7).collect::<Vec<_>>(), ["hanging", "never"]);
     }
 }

@@ -118,7 +118,7 @@ impl Draft {
                 missing.insert(name.clone(), reason);
                 continue;
             }
-            shared.health.cosigned(name);
+            shared.health.cosigned(name, self.size);
             let Some(checkpoint) = cosigned.checkpoint() else { continue };
             // A slow witness can respond after the log got new keys. Its checkpoint must not replace theirs.
             if shared.origin().as_ref() == Some(&checkpoint.origin) {

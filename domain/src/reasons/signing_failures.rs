@@ -1,6 +1,6 @@
 //! Why the server couldn't complete a signature, a key ceremony or a key change.
 
-use crate::{Reason, SignerId, TransferId, policy::Label};
+use crate::{Reason, SignerId, TransferId, policy::Label, reason::ReasonParam};
 use std::time::Duration;
 
 crate::define_reasons! {
@@ -56,8 +56,8 @@ crate::define_reasons! {
         "{cause} (signer {culprit} is at fault)";
     ceremony_no_longer_running() =
         "the key ceremony has ended";
-    ceremony_awaits_witnesses(position: u64, silent: Vec<String>) =
-        "waiting for witnesses to cosign log entry {position} (not cosigning: {silent})";
+    ceremony_awaits_witnesses(position: u64, missing: Vec<ReasonParam>) =
+        "waiting for witnesses to cosign log entry {position} (missing: {missing})";
     ceremony_exceeded_rounds(limit: u16) =
         "the protocol didn't finish within {limit} rounds";
     key_change_timed_out(timeout: Duration, cause: Reason) =

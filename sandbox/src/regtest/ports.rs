@@ -1,8 +1,10 @@
 //! Chooses TCP ports of loopback for the processes that tests and the quick start run.
 
-use std::net::{TcpListener, UdpSocket};
+use std::net::UdpSocket;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::net::TcpSocket;
 
 /// Below the range that Linux uses for outgoing connections, which could take a node's port while it is stopped.
 const PORTS: Range<u16> = 20_000..32_000;
@@ -23,8 +25,14 @@ fn chosen() -> MutexGuard<'static, ChosenPorts> {
     CHOSEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Binds without listening. A child that another thread is spawning shares the socket until its
+/// `exec`, and a listening one would keep the port occupied for that long.
 pub(crate) fn is_free(port: u16) -> bool {
-    TcpListener::bind(("127.0.0.1", port)).is_ok()
+    let bind = |socket: TcpSocket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind(([127, 0, 0, 1], port).into())
+    };
+    TcpSocket::new_v4().and_then(bind).is_ok()
 }
 
 /// Returns a free port that no other call returns, in this or another test process.

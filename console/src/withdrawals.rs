@@ -160,10 +160,17 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
             (None, _) if is_in_progress(row) => {
                 confirmations(row).map_or_else(|| waiting(context, row), Ok)?
             }
-            (None, _) => cells::reason(row, "reason").to_owned(),
+            (None, _) => short_reason(row).to_owned(),
         },
         requested: context.ago(row, "requested_at")?,
     })
+}
+
+/// Omits the rule from a policy denial, because the cell is too narrow for both it and the cause.
+fn short_reason(row: &Row) -> &str {
+    let message = cells::reason(row, "reason");
+    let is_denial = row.get("reason").get("code").is_some_and(|code| code == "denied_by_rule");
+    message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
 }
 
 /// A transfer's state, in the words that all lists use.

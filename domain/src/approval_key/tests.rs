@@ -234,6 +234,8 @@ fn only_valid_keys_of_the_relying_party_are_enrolled() {
         (16, RP, "https://custody.example/"),
         (16, RP, "https://custody.example:"),
         (16, RP, "https://custody.example:0443"),
+        (16, RP, "https://custody.example:443"),
+        (16, "localhost", "http://localhost:80"),
         (16, RP, "https://custody.example:x"),
         (16, RP, "https://Custody.example"),
         (16, RP, "https://user@custody.example"),

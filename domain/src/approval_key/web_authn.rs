@@ -116,8 +116,10 @@ pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Resu
         let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-.".contains(&b);
         (1..=MAX_HOST_BYTES).contains(&host.len()) && host.bytes().all(is_allowed)
     };
+    // Browsers omit the default port (RFC 6454), so an origin that has it would never match.
+    let default_port = if origin.starts_with("https:") { 443 } else { 80 };
     let is_port_valid = port.is_empty() && !origin.ends_with(':')
-        || port.parse::<u16>().is_ok_and(|n| n.to_string() == port);
+        || port.parse::<u16>().is_ok_and(|n| n != default_port && n.to_string() == port);
     if !is_host(host) || !is_host(rp_id) || !is_port_valid {
         return refuse(reasons::passkey_origin_malformed(origin, rp_id));
     }

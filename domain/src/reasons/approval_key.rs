@@ -15,7 +15,7 @@ crate::define_reasons! {
     passkey_origin_malformed(origin: &str, rp_id: &str) =
         "the passkey's origin {origin} or its relying party ID {rp_id} is malformed",
         next "Use lowercase host names, and an origin of the form https://host or \
-              https://host:port";
+              https://host:port, omitting the default port";
     passkey_origin_outside_relying_party(origin: &str, rp_id: &str) =
         "the passkey's origin {origin} is not within the domain of its relying party {rp_id}";
 

@@ -26,14 +26,21 @@ impl Destination {
             [signature, key] if is_signature(signature) && is_key(key) => {
                 Some(Self::P2wpkh(WPubkeyHash::hash(key).to_byte_array()))
             }
-            // Taproot: either a lone Schnorr signature, or a script and its control block (a
-            // version byte, a 32-byte key, and 32 bytes per tree level; BIP 341).
+            // Taproot: a lone Schnorr signature, or a witness that ends in a control block or annex.
             [_] => None,
-            _ if last.first().is_some_and(|byte| byte & 0xfe == 0xc0) && last.len() % 32 == 1 => {
-                None
-            }
+            _ if ends_taproot_witness(last) => None,
             _ => Some(Self::P2wsh(WScriptHash::hash(last).to_byte_array())),
         }
+    }
+}
+
+/// Returns whether a witness's last item is an annex, or a control block: a leaf version, a 32-byte
+/// key and 32 bytes per tree level (BIP 341). No valid script begins with either's first byte.
+fn ends_taproot_witness(item: &[u8]) -> bool {
+    match item.first() {
+        Some(0x50) => true,
+        Some(0xc0..) => item.len() % 32 == 1,
+        Some(_) | None => false,
     }
 }
 
@@ -51,7 +58,8 @@ fn spent_by_script(script_sig: &Script, has_no_witness: bool) -> Option<Destinat
         [signature, key] if has_no_witness && is_signature(signature) && is_key(key) => {
             Some(Destination::P2pkh(PubkeyHash::hash(key).to_byte_array()))
         }
-        [.., script] if !is_signature(script) => {
+        // Consensus lets a P2PKH spend push extra items, which must not turn it into another address.
+        [.., script] if !is_signature(script) && !is_key(script) => {
             Some(Destination::P2sh(ScriptHash::hash(script).to_byte_array()))
         }
         _ => None,
@@ -109,6 +117,14 @@ mod tests {
         let spender = Destination::spent_by(&[], &[vec![], signature, multisig.clone()]);
         let expected = WScriptHash::hash(&multisig).to_byte_array();
         assert_eq!(spender, Some(Destination::P2wsh(expected)));
+    }
+
+    #[test]
+    fn a_payer_cannot_disguise_an_input_as_another_address() {
+        let annex = vec![0x50, 1];
+        assert_eq!(Destination::spent_by(&[], &[vec![7; 64], annex]), None);
+        let padded = script(&[&[9, 9], &signature(), &hex::decode(KEY).unwrap()]);
+        assert_eq!(Destination::spent_by(&padded, &[]), None);
     }
 
     #[test]

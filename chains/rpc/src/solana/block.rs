@@ -14,6 +14,7 @@ use crate::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use strongroom_chains::{
     Payment,
     solana::{asset_of, encode, parse, program, token_account},
@@ -34,7 +35,14 @@ struct Response {
     /// The slot of the parent block.
     parent_slot: u64,
     #[serde(default)]
-    transactions: Vec<Transaction>,
+    transactions: Vec<ListedTransaction>,
+}
+
+/// A transaction of a block. `meta` is null if the node didn't record its effects.
+#[derive(Deserialize)]
+struct ListedTransaction {
+    transaction: Accounts,
+    meta: Option<Meta>,
 }
 
 #[derive(Deserialize)]
@@ -105,6 +113,48 @@ impl Meta {
     }
 }
 
+impl Transaction {
+    /// Returns the accounts that lost lamports other than the fee, which the first account pays.
+    fn native_payers(&self) -> BTreeSet<Address> {
+        let Meta { fee, pre_balances, post_balances, .. } = &self.meta;
+        let fees = std::iter::once(*fee).chain(std::iter::repeat(0));
+        let balances = pre_balances.iter().zip(post_balances).zip(fees);
+        let accounts = self.transaction.account_keys.iter().zip(balances);
+        let payers =
+            accounts.filter(|(_, ((before, after), fee))| before.saturating_sub(**after) > *fee);
+        payers.map(|(account, _)| account.pubkey.clone()).collect()
+    }
+
+    /// Returns the owners of the accounts that lost this token, including closed ones. `None` if the
+    /// node omits an owner.
+    fn token_payers(&self, mint: &Address) -> Option<BTreeSet<Address>> {
+        let has_paid = |before: &&TokenBalance| {
+            let mut balances = self.meta.post_token_balances.iter();
+            let after = balances
+                .find(|after| after.account_index == before.account_index && after.mint == *mint);
+            let left = after.map_or(Amount::ZERO, |after| after.ui_token_amount.amount);
+            before.mint == *mint && left < before.ui_token_amount.amount
+        };
+        self.meta
+            .pre_token_balances
+            .iter()
+            .filter(has_paid)
+            .map(|payer| payer.owner.clone())
+            .collect()
+    }
+
+    /// Returns the source addresses of a deposit from `payers`. Unless they all signed, a program or
+    /// delegate moved the funds on behalf of any of the signers, so those are added.
+    fn source_addresses(&self, mut payers: BTreeSet<Address>) -> BTreeSet<Address> {
+        let signers = self.transaction.account_keys.iter().filter(|account| account.signer);
+        let signers: BTreeSet<_> = signers.map(|account| account.pubkey.clone()).collect();
+        if payers.is_empty() || !payers.is_subset(&signers) {
+            payers.extend(signers);
+        }
+        payers
+    }
+}
+
 enum Slot {
     Block(Response),
     Skipped,
@@ -170,11 +220,17 @@ impl SolanaNode {
                 return Ok(Some(payments.into_block(BlockRef { height, hash }, previous)));
             }
         };
-        for transaction in
-            response.transactions.iter().filter(|transaction| transaction.meta.err.is_null())
-        {
-            add_native_payments(&mut payments, transaction);
-            add_tokens(&mut payments, transaction);
+        for ListedTransaction { transaction, meta } in response.transactions {
+            let Some(meta) = meta else {
+                // If it paid us, reconciliation finds the funds.
+                tracing::debug!(slot = height, "skipping a transaction without metadata");
+                continue;
+            };
+            if meta.err.is_null() {
+                let transaction = Transaction { transaction, meta };
+                add_native_payments(&mut payments, &transaction);
+                add_tokens(&mut payments, &transaction);
+            }
         }
         self.drop_unsupported(&mut payments).await?;
         let at = BlockRef { height, hash: response.blockhash };
@@ -189,7 +245,8 @@ fn add_native_payments(payments: &mut PaymentCollector<'_>, transaction: &Transa
         if lamports > 0 && (payments.is_ours)(pubkey) {
             let amount = Amount::new(lamports.into());
             let asset = payments.network.native_asset();
-            add(payments, transaction, index, Payment { asset, to: pubkey.clone(), amount });
+            let payment = Payment { asset, to: pubkey.clone(), amount };
+            add(payments, transaction, index, payment, Some(transaction.native_payers()));
         }
     }
 }
@@ -200,15 +257,15 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
     for after in &transaction.meta.post_token_balances {
         let amount = transaction.meta.received_of_token(after);
         let Some(owner) = after.owner.as_ref().filter(|_| !amount.is_zero()) else { continue };
-        if !(payments.is_ours)(owner)
-            || !is_associated_token_account(payments.network, transaction, after, owner)
-        {
+        if !(payments.is_ours)(owner) {
             continue;
         }
-        match asset_of(payments.tokens, payments.network, &after.mint) {
+        let is_spendable = is_associated_token_account(payments.network, transaction, after, owner);
+        match asset_of(payments.tokens, payments.network, &after.mint).filter(|_| is_spendable) {
             Some(asset) => {
                 let payment = Payment { asset, to: owner.clone(), amount };
-                add(payments, transaction, after.account_index, payment);
+                let payers = transaction.token_payers(&after.mint);
+                add(payments, transaction, after.account_index, payment, payers);
             }
             None => drop(payments.ignored.insert(after.mint.clone())),
         }
@@ -239,13 +296,11 @@ fn add(
     transaction: &Transaction,
     index: usize,
     payment: Payment,
+    payers: Option<BTreeSet<Address>>,
 ) {
     let Some(signature) = transaction.transaction.signatures.first() else { return };
     let locator = format!("{signature}#{index}");
-    // Only the transaction's signers can have paid.
-    let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
-    let source_addresses = Some(signers.map(|account| account.pubkey.clone()).collect());
-    payments.add(payment, locator, source_addresses);
+    payments.add(payment, locator, payers.map(|payers| transaction.source_addresses(payers)));
 }
 
 #[cfg(test)]
@@ -295,6 +350,29 @@ mod tests {
     }
 
     #[test]
+    fn the_source_is_the_debited_owner_rather_than_the_fee_payer() {
+        for (has_owner_signed, expected) in [(true, &["owner"][..]), (false, &["owner", "relayer"])]
+        {
+            let keys =
+                [("relayer", true), ("owner", has_owner_signed), (OWN, false), ("closed", false)];
+            let keys = keys.map(|(key, signer)| json!({ "pubkey": key, "signer": signer }));
+            let closed = json!({ "accountIndex": 3, "mint": MINT, "owner": "owner", "uiTokenAmount": { "amount": "7" } });
+            let transaction: Transaction = serde_json::from_value(json!({
+                "transaction": { "signatures": [], "accountKeys": keys },
+                "meta": {
+                    "err": null, "fee": 10, "preBalances": [30, 9, 0, 0], "postBalances": [20, 4, 5, 0],
+                    "preTokenBalances": [closed],
+                },
+            }))
+            .unwrap();
+            let token_payers = transaction.token_payers(&MINT.parse().unwrap()).unwrap();
+            for payers in [transaction.native_payers(), token_payers] {
+                assert_eq!(json!(transaction.source_addresses(payers)), json!(expected));
+            }
+        }
+    }
+
+    #[test]
     fn what_an_account_has_more_after_a_transaction_is_a_deposit() {
         let native = Network::SOLANA.native_asset();
         let usdc = "solana/usdc".parse().unwrap();
@@ -306,6 +384,6 @@ mod tests {
         assert_eq!(actual(&main_account(), &tokens), (vec![in_native.clone(), in_token], 0));
         assert_eq!(actual(&main_account(), &Tokens::default()), (vec![in_native.clone()], 1));
         // Another token account of the same owner, from which we never spend.
-        assert_eq!(actual(PAYER, &tokens), (vec![in_native], 0));
+        assert_eq!(actual(PAYER, &tokens), (vec![in_native], 1));
     }
 }

@@ -169,3 +169,22 @@ async fn a_tron_deposit_is_read_from_hex_or_fails_its_block() {
         assert!(matches!(result, Err(NodeError::Malformed { .. })), "{field}: {result:?}");
     }
 }
+
+#[tokio::test]
+async fn a_solana_transaction_without_metadata_hides_no_other() {
+    let key = json!({ "pubkey": "FVen3X669xLzsi6N2V91DoiyzHzg1uAgqiT8jZ9nS96Z", "signer": false });
+    let accounts = |id: &str| json!({ "signatures": [id], "accountKeys": [key] });
+    let meta = json!({ "err": null, "fee": 0, "preBalances": [1], "postBalances": [6] });
+    let block = json!({
+        "blockhash": "5", "previousBlockhash": "4", "parentSlot": 4,
+        "transactions": [
+            { "transaction": accounts("lost"), "meta": null },
+            { "transaction": accounts("paid"), "meta": meta },
+        ],
+    });
+    let network = Network::SOLANA;
+    let responses = vec![("getGenesisHash", json!(network.reference())), ("getBlock", block)];
+    let arrivals = super::block_5(network, responses).await.unwrap().unwrap().arrivals;
+    let locators: Vec<_> = arrivals.into_iter().map(|arrival| arrival.locator).collect();
+    assert_eq!(locators, ["paid#0"]);
+}

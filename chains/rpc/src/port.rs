@@ -69,6 +69,11 @@ pub trait ChainNode: Any + Send + Sync {
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>>;
 
+    /// Returns a required setting that the node lacks, as a line for its configuration file.
+    fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Returns the timestamp of the newest finalized block. A transaction that expired before then
     /// can never be mined. `None` on networks that don't rely on expiry to rule out an earlier
     /// attempt.

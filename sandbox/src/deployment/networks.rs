@@ -10,6 +10,9 @@ use crate::regtest::{
     Validator, find,
 };
 
+/// Disables MWEB. Otherwise, from height 432 on, litecoind mines no block until there is a peg-in.
+const NO_MWEB: &str = "-vbparams=mweb:-2:0";
+
 pub struct Networks {
     pub bitcoin: Option<BitcoinNode>,
     pub litecoin: Core,
@@ -159,11 +162,23 @@ impl Networks {
 
     /// Starts Litecoin, and anvil as this EVM network.
     pub fn with_evm(network: Network) -> Self {
-        // Without MWEB, because from height 432 on litecoind would mine no block until a
-        // transaction pegs into it.
-        let litecoin = Core::litecoind_with(&["-mempoolreplacement=1", "-vbparams=mweb:-2:0"]);
+        Self::with_evm_node(Anvil::start_as(network))
+    }
+
+    /// Starts Litecoin next to a running EVM node.
+    pub fn with_evm_node(ethereum: Anvil) -> Self {
+        Self::with_litecoin_and_evm(&[NO_MWEB], ethereum)
+    }
+
+    /// Like [`Self::without_bitcoin`], but litecoind accepts replacements (RBF), so that it stands
+    /// in for Bitcoin Core. Litecoin's own nodes reject them by default.
+    pub fn with_rbf() -> Self {
+        Self::with_litecoin_and_evm(&[NO_MWEB, "-mempoolreplacement=1"], Anvil::start())
+    }
+
+    fn with_litecoin_and_evm(settings: &[&str], ethereum: Anvil) -> Self {
+        let litecoin = Core::litecoind_with(settings);
         let bitcoin = None;
-        let ethereum = Anvil::start_as(network);
         let (solana, tron, cardano, starknet, lightning) = (None, None, None, None, None);
         Self { bitcoin, litecoin, ethereum, solana, tron, cardano, starknet, lightning }
     }

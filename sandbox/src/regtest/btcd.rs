@@ -187,6 +187,8 @@ impl BitcoinRegtest for Btcd {
             .arg(format!("--listen={}", self.peer_address()))
             // As on mainnet. On regtest btcd would relay transactions that other nodes refuse.
             .arg("--rejectnonstd")
+            // The operator's guide requires the index for btcd, but not on Bitcoin Cash.
+            .args((self.network == BITCOIN).then_some("--txindex"))
             .arg(format!("--configfile={}", self.settings().display()))
             .arg(format!("--datadir={}", directory.join("data").display()))
             .arg(format!("--logdir={}", directory.join("logs").display()))

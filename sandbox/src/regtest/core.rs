@@ -36,7 +36,8 @@ impl Core {
     /// Like [`Self::litecoind`], with more arguments. `-mempoolreplacement=1` allows fee bumps (BIP
     /// 125), which litecoind doesn't by default.
     pub fn litecoind_with(settings: &[&str]) -> Self {
-        Self::start(tool("litecoind"), LITECOIN, settings)
+        // The operator's guide requires the index. A later argument overrides an earlier one.
+        Self::start(tool("litecoind"), LITECOIN, &[&["-txindex=1"], settings].concat())
     }
 
     /// Starts bitcoind in a temporary directory, without blocks.
@@ -198,8 +199,9 @@ impl BitcoinRegtest for Core {
             .arg(format!("-datadir={}", self.directory.path().display()))
             .arg(format!("-rpcport={}", self.rpc_port))
             .args(["-server", "-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.0001"])
-            // Without -txindex, because Strongroom must work without it. The cache is small because
-            // many nodes run at the same time.
+            // Relay only standard transactions, as on mainnet.
+            .arg("-acceptnonstdtxn=0")
+            // The cache is small because many nodes run at the same time.
             .args(["-printtoconsole=0", "-dbcache=16", "-keypool=10"])
             .args(&self.settings);
         let ready = || self.rpc("getblockcount", json!([])).is_ok();

@@ -42,7 +42,7 @@ impl SoakWallet {
 /// Starts the nodes. litecoind activates MWEB later than usual: at height 432, which a soak reaches
 /// after ten minutes, it would need a payment into the extension block.
 fn networks() -> Networks {
-    let settings = ["-mempoolreplacement=1", "-vbparams=mweb:4000000000:4000000000"];
+    let settings = ["-vbparams=mweb:4000000000:4000000000"];
     let litecoin = Core::litecoind_with(&settings);
     let (solana, tron, cardano, starknet, lightning) = (None, None, None, None, None);
     Networks {

@@ -175,6 +175,12 @@ impl ChainNode for BitcoinNode {
         Box::pin(self.transaction_status(id, since))
     }
 
+    fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {
+        Box::pin(async {
+            Ok(transaction::lacks_required_index(self).await?.then_some("txindex=1"))
+        })
+    }
+
     fn spender<'a>(&'a self, used: &'a ConflictKey, since: u64) -> NodeFuture<'a, Option<Bytes>> {
         let ConflictKey::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(transaction::spender(self, spent, since))

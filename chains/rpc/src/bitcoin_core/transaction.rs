@@ -123,8 +123,26 @@ async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<BitcoinOutput>,
             let transaction = block::transaction(response);
             Ok(if transaction.id == *id { transaction.outputs } else { Vec::new() })
         }
-        Err(NodeError::Rejected { .. } | NodeError::Malformed { .. }) => Ok(Vec::new()),
+        Err(error @ (NodeError::Rejected { .. } | NodeError::Malformed { .. })) => {
+            tracing::warn!(%error, "cannot resolve a source address; is `txindex=1` set?");
+            Ok(Vec::new())
+        }
         Err(error @ (NodeError::Unavailable { .. } | NodeError::WrongChain { .. })) => Err(error),
+    }
+}
+
+/// Returns whether the node needs a transaction index for [`resolve_source_addresses`], and has none.
+pub(super) async fn lacks_required_index(node: &BitcoinNode) -> Result<bool, NodeError> {
+    if node.chain.cash {
+        return Ok(false);
+    }
+    // Nodes without an index mention the option when a lookup fails. Only btcd spells it with two
+    // dashes, which distinguishes it from Bitcoin Core, whose blocks include the spent outputs.
+    let option = if node.chain.network.symbol() == "LTC" { "-txindex" } else { "--txindex" };
+    let unknown = json!(["00".repeat(32), 0]);
+    match node.rpc.request::<IgnoredAny>("getrawtransaction", unknown).await {
+        Err(NodeError::Rejected { message, .. }) => Ok(message.contains(option)),
+        response => response.map(|_| false),
     }
 }
 

@@ -47,6 +47,8 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "invalid chain",
         "invalid signature",
         "exceeds block gas limit",
+        // geth's `--rpc.txfeecap`, which development nodes lack.
+        "exceeds the configured cap",
         "oversized data",
         "rlp",
         "not supported",
@@ -81,6 +83,11 @@ mod tests {
                 Some(Verdict::Rejected(InsufficientFunds)),
             ),
             (-32000, "intrinsic gas too low", Some(Verdict::Rejected(FeeTooLow))),
+            (
+                -32000,
+                "tx fee (1.20 ether) exceeds the configured cap (1.00 ether)",
+                Some(Verdict::Rejected(Invalid)),
+            ),
             (-32003, "whatever else", Some(Verdict::Rejected(Invalid))),
             (-32602, "Failed to decode transaction", Some(Verdict::Rejected(Invalid))),
             (-32000, "header not found", None),

@@ -149,7 +149,11 @@ async fn node_height(node: &NodeConfig) -> Result<u64> {
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
     let client = clients.get(&node.network).context("it has no client")?;
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
-    Ok(tip.map_err(|error| anyhow!("{error}"))?.height)
+    let height = tip?.height;
+    if let Some(setting) = client.missing_setting().await? {
+        bail!("add `{setting}` to the node's configuration (docs/operate/networks.md)");
+    }
+    Ok(height)
 }
 
 async fn listens(address: &str) -> Result<String> {

@@ -297,6 +297,7 @@ async fn a_transaction_that_was_never_broadcast_is_unknown() {
     for node in nodes() {
         node.mine(3);
         let client = node.client();
+        assert_eq!(client.missing_setting().await, Ok(None));
         let status = client.transaction_status(&nobodys("03").into(), 0).await;
         assert_eq!(status.unwrap(), TransactionStatus::Unknown);
     }

@@ -58,6 +58,7 @@ async fn a_deposit_names_its_taproot_sender_if_the_node_has_an_index() {
     for (settings, is_indexed) in [("-txindex=1", true), ("-txindex=0", false)] {
         let node = Core::litecoind_with(&[settings]);
         let client = node.client();
+        assert_eq!(client.missing_setting().await, Ok((!is_indexed).then_some("txindex=1")));
         let sender = Spender::on(&node, 21);
         let receiver = Spender::on(&node, 22);
         let [from, to] = [&sender, &receiver]

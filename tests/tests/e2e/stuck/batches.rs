@@ -15,7 +15,7 @@ const MAX_FEE: u128 = 60_000;
 const DEPOSIT: u128 = 100_000_000;
 
 fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
-    let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 0);
+    let (mut strongroom, payments) = start(Networks::with_rbf(), network, 0);
     for _ in 0..3 {
         strongroom.deposit(&payments[0].custody, DEPOSIT);
     }

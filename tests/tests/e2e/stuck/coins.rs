@@ -26,7 +26,7 @@ fn fee_of(attempt: &Value) -> u128 {
 
 #[test]
 fn a_cheap_payment_is_replaced_or_canceled() {
-    let networks = Networks::without_bitcoin();
+    let networks = Networks::with_rbf();
     let (mut strongroom, payments) = start(networks, NETWORK, 4);
 
     // Replaced once the max fee is raised, and not before.

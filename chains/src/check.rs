@@ -11,7 +11,8 @@
 
 use crate::{
     ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
-    check_ownership, family, key_address, plan::all_attempts, reserves::check_reserve,
+    burn::check_destination, check_ownership, family, key_address, plan::all_attempts,
+    reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -431,6 +432,9 @@ fn check_event(
         return check_reserve(state, proven);
     }
     let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { return Ok(()) };
+    if let TransferEvent::Requested(requested) = event {
+        return check_destination(&requested.intent);
+    }
     let attempt = if let TransferEvent::AttemptSigned(signed) = event {
         signed.attempt
     } else if let TransferEvent::AttemptFound(discovered) = event {

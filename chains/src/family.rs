@@ -43,6 +43,11 @@ pub trait ChainFamily: MessageScheme {
         format!("an address on {network}")
     }
 
+    /// Returns whether the canonical address alone shows that funds sent to it are lost.
+    fn is_burn_address(&self, _network: Network, _address: &Address) -> bool {
+        false
+    }
+
     /// Returns the key, script or account behind an address, or `None` if the address has no
     /// equivalents.
     fn payee(&self, _network: Network, _address: &Address) -> Option<Payee> {

@@ -45,6 +45,7 @@
 mod address;
 pub mod backup;
 pub mod bitcoin;
+mod burn;
 mod cache;
 pub mod cardano;
 mod check;

@@ -5,6 +5,7 @@
 //! the block under test has height 5.
 
 mod abi;
+mod destinations;
 mod unreadable;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};

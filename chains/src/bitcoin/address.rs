@@ -2,7 +2,7 @@
 //! Litecoin and Bitcoin Cash: bech32 (BIP 173), bech32m (BIP 350), base58check and cashaddr.
 
 use super::{Chain, SECP, cash};
-use crate::{AddressError, KeyError, cache::Cache};
+use crate::{AddressError, KeyError, burn::is_mostly_zero, cache::Cache};
 use bitcoin::{
     NetworkKind, PubkeyHash, ScriptBuf, ScriptHash, TapNodeHash, WPubkeyHash, WScriptHash,
     XOnlyPublicKey, base58,
@@ -14,7 +14,7 @@ use bitcoin::{
     secp256k1::PublicKey,
 };
 use std::convert::Infallible;
-use strongroom_domain::Address;
+use strongroom_domain::{Address, Network};
 
 /// The bech32 prefixes (human-readable parts) of our networks, and of those that users confuse with
 /// them.
@@ -218,6 +218,23 @@ impl Destination {
 /// Returns the address that an output script pays, or `None` if the script is nonstandard.
 pub fn address_of_script(chain: &Chain, script: &[u8]) -> Option<Address> {
     Destination::from_output_script(script)?.address(chain).ok()
+}
+
+/// Returns whether the address has a made-up hash. Parsing already rejects unknown witness versions
+/// and invalid Taproot keys.
+pub(super) fn is_burn_address(network: Network, address: &Address) -> bool {
+    const WELL_KNOWN: [&str; 2] =
+        ["1BitcoinEaterAddressDontSendf59kuE", "1CounterpartyXXXXXXXXXXXXXXXUWLpVr"];
+    let Ok(chain) = Chain::for_network(network) else { return false };
+    match Destination::parse(chain, address.as_str()) {
+        Ok(Destination::P2pkh(hash) | Destination::P2sh(hash) | Destination::P2wpkh(hash)) => {
+            is_mostly_zero(&hash) || WELL_KNOWN.contains(&address.as_str())
+        }
+        Ok(Destination::P2sh32(bytes) | Destination::P2wsh(bytes) | Destination::P2tr(bytes)) => {
+            is_mostly_zero(&bytes)
+        }
+        Err(_) => false,
+    }
 }
 
 /// Converts a compressed public key to its x-only form (BIP 340).

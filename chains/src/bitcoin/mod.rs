@@ -64,6 +64,10 @@ impl ChainFamily for Bitcoin {
         "bip122"
     }
 
+    fn is_burn_address(&self, network: Network, address: &Address) -> bool {
+        address::is_burn_address(network, address)
+    }
+
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         let chain =
             Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;

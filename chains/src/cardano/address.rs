@@ -9,6 +9,7 @@
 
 use crate::{
     AddressError, KeyAddressError, KeyError, TransactionError,
+    burn::is_mostly_zero,
     ed25519::{self, key_at, path_of},
     family::bad,
     frost::KeyPath,
@@ -94,11 +95,19 @@ pub fn has_script(network: Network, address: &Address) -> bool {
     kind.is_some_and(|kind| kind & SCRIPT != 0)
 }
 
+/// Returns the hash of the key or script that can spend from the address.
+pub fn payment_credential(network: Network, address: &Address) -> Option<[u8; HASH_BYTES]> {
+    parse(network, address.as_str()).ok()?.get(1..=HASH_BYTES)?.try_into().ok()
+}
+
+/// Returns whether the address has a made-up payment credential.
+pub(super) fn is_burn_address(network: Network, address: &Address) -> bool {
+    payment_credential(network, address).is_some_and(|hash| is_mostly_zero(&hash))
+}
+
 /// Returns whether `key` is the address's payment key.
 pub(super) fn belongs_to(network: Network, address: &Address, key: &[u8; 32]) -> bool {
-    let bytes = parse(network, address.as_str()).unwrap_or_default();
-    let hash = bytes.get(1..=HASH_BYTES);
-    !has_script(network, address) && hash.is_some_and(|hash| *hash == hash_of(key))
+    !has_script(network, address) && payment_credential(network, address) == Some(hash_of(key))
 }
 
 /// Returns the enterprise address (one without a stake credential) of `key`.

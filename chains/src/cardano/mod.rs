@@ -18,7 +18,7 @@ pub(crate) mod tests;
 mod token;
 mod transaction;
 
-pub use address::{Chain, has_script};
+pub use address::{Chain, has_script, payment_credential};
 pub use plan::CardanoTxParams;
 pub use token::asset_named;
 
@@ -44,6 +44,10 @@ pub struct Cardano;
 impl ChainFamily for Cardano {
     fn namespace(&self) -> &'static str {
         "cardano"
+    }
+
+    fn is_burn_address(&self, network: Network, address: &Address) -> bool {
+        address::is_burn_address(network, address)
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {

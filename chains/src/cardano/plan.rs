@@ -63,9 +63,11 @@ impl Planner for Cardano {
         &self,
         payer: &Payer,
         request: &TransferRequest,
-        _: &Estimate,
+        estimate: &Estimate,
         tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
+        // There is no gas, but the node may have found that the destination would lock the funds.
+        estimate.gas()?;
         let tx_params: &CardanoTxParams = &tx_params.read()?;
         let intent = &request.intent;
         let builder =

@@ -4,12 +4,35 @@
 //! all-lowercase and all-uppercase input is accepted without a checksum.
 
 use super::{keccak256, right_aligned};
-use crate::{AddressError, KeyError};
+use crate::{AddressError, KeyError, burn::is_mostly_zero};
 use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
 use strongroom_domain::{Address, Network};
 
 /// The raw bytes of an address.
 pub(super) type Account = [u8; 20];
+
+/// The protocol's own address, which emits the transfer logs of EIP-7708.
+pub const SYSTEM_ADDRESS: &str = "0xfffffffffffffffffffffffffffffffffffffffe";
+
+/// Placeholders and system contracts that can't pass funds on.
+const BURN_ADDRESSES: [&str; 7] = [
+    SYSTEM_ADDRESS,
+    "0xffffffffffffffffffffffffffffffffffffffff",
+    // ERC-7528's stand-in for the native asset.
+    "0xeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee",
+    // The contracts of EIP-4788, EIP-2935, EIP-7002 and EIP-7251.
+    "0x000F3df6D732807Ef1319fB7B8bB8522d0Beac02",
+    "0x0000F90827F1C53a10cb7A02335B175320002935",
+    "0x00000961Ef480Eb55e80D19ad83579A64c007002",
+    "0x0000BBdDc7CE488642fb579F8B00f3a590007251",
+];
+
+/// Returns whether this is the zero or `dEaD` address, a precompile, an L2 predeploy, or one of
+/// [`BURN_ADDRESSES`].
+pub(super) fn is_burn_address(network: Network, address: &Address) -> bool {
+    account(network, address.as_str()).is_ok_and(|account| is_mostly_zero(&account))
+        || BURN_ADDRESSES.iter().any(|burn| burn.eq_ignore_ascii_case(address.as_str()))
+}
 
 /// Parses an address into its EIP-55 form, verifying the checksum if it is mixed-case. `network` is
 /// used only in errors.

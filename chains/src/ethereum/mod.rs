@@ -18,7 +18,7 @@ mod unsigned;
 pub(crate) use address::account_of;
 #[cfg(feature = "starknet")]
 pub(crate) use address::with_checksum;
-pub use address::{address_of, parse_address};
+pub use address::{SYSTEM_ADDRESS, address_of, parse_address};
 pub use assemble::{AssembleError, SignedView, decode_signed};
 pub(crate) use assemble::{SignatureWithParity, signer_of, with_parity};
 pub use call::{WrittenCall, write_call};
@@ -57,6 +57,10 @@ pub struct Ethereum;
 impl ChainFamily for Ethereum {
     fn namespace(&self) -> &'static str {
         "eip155"
+    }
+
+    fn is_burn_address(&self, network: Network, address: &Address) -> bool {
+        address::is_burn_address(network, address)
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {

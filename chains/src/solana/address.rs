@@ -21,6 +21,12 @@ pub fn parse(network: Network, text: &str) -> Result<Key, AddressError> {
     decode(text).ok_or(AddressError::NotAnAddress { network })
 }
 
+/// Returns whether this is the incinerator, a built-in program or a sysvar. Their IDs are names
+/// padded with ones, and no key can be found with that many in a row.
+pub(super) fn is_burn_address(address: &Address) -> bool {
+    address.as_str().contains("1111111111111111")
+}
+
 /// Decodes 32 bytes of base58: an address or a blockhash.
 pub(super) fn decode(text: &str) -> Option<Key> {
     if text.len() > MAX_CHARACTERS {

@@ -47,6 +47,10 @@ impl ChainFamily for Solana {
         "solana"
     }
 
+    fn is_burn_address(&self, _: Network, address: &Address) -> bool {
+        address::is_burn_address(address)
+    }
+
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         encode(&parse(network, text)?)
     }

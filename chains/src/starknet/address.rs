@@ -56,6 +56,12 @@ pub(super) fn is_address(word: &Word) -> bool {
     *word != ZERO && word.first().is_some_and(|first| *first < 8)
 }
 
+/// Returns whether the address is too small to be a contract's hash, like `0xdead` or a zero-padded
+/// EVM address.
+pub(super) fn is_burn_address(network: Network, address: &Address) -> bool {
+    parse(network, address.as_str()).is_ok_and(|word| word.starts_with(&[0; 12]))
+}
+
 /// Parses an address, and verifies its checksum if it is in mixed case.
 pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };

@@ -43,6 +43,10 @@ impl ChainFamily for Starknet {
         "starknet"
     }
 
+    fn is_burn_address(&self, network: Network, address: &Address) -> bool {
+        address::is_burn_address(network, address)
+    }
+
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         let address = parse(network, text)?;
         // `domain` rejects payments to the token contracts that the policy lists. STRK is not

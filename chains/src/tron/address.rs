@@ -3,7 +3,7 @@
 //! An address is the Base58Check encoding of the byte 0x41 followed by an [`Account`]. Transactions
 //! contain the same 21 bytes in binary.
 
-use crate::AddressError;
+use crate::{AddressError, burn::is_mostly_zero};
 use bitcoin::base58;
 use strongroom_domain::{Address, Network};
 
@@ -29,6 +29,12 @@ pub fn parse(network: Network, text: &str) -> Result<Account, AddressError> {
         Err(_) => return Err(refuse()),
     };
     read(&bytes).ok_or_else(refuse)
+}
+
+/// Returns whether this is the zero address, a precompile, or mainnet's black hole account.
+pub(super) fn is_burn_address(network: Network, address: &Address) -> bool {
+    address.as_str() == "TLsV52sRDL79HXGGm9yzwKibb6BeruhUzy"
+        || parse(network, address.as_str()).is_ok_and(|account| is_mostly_zero(&account))
 }
 
 /// Parses the 21-byte binary form of an address.

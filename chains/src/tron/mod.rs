@@ -39,6 +39,10 @@ impl ChainFamily for Tron {
         "tron"
     }
 
+    fn is_burn_address(&self, network: Network, address: &Address) -> bool {
+        address::is_burn_address(network, address)
+    }
+
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         encode(&parse(network, text)?)
     }

@@ -204,12 +204,16 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
     Ok(())
 }
 
-/// Refuses a plain transfer of a token to its own contract. A contract call may do that, for
-/// example to burn the token.
+/// Refuses a plain transfer of a token to its own contract or that of an admitted fungible token.
+/// A contract call may do that, for example to burn the token.
 fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let contract = policy.tokens.get(intent.asset).map(|token| token.id.contract().as_str());
     let to = intent.destination.as_str();
-    if intent.call.is_none() && contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
+    let is_lost = contract.is_some_and(|contract| {
+        contract.eq_ignore_ascii_case(to)
+            || policy.tokens.credits_all(intent.network, &intent.destination)
+    });
+    if intent.call.is_none() && is_lost {
         return ErrorCode::DestinationRejects.refuse(reasons::destination_is_token_contract());
     }
     Ok(())

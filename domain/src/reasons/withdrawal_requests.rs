@@ -1,7 +1,7 @@
 //! Reasons for refusing a request for a withdrawal or a contract call, other than the policy's
 //! rules.
 
-use crate::{AccountId, Asset, ClientId, Network, Reason, TransferId, WalletId};
+use crate::{AccountId, Address, Asset, ClientId, Network, Reason, TransferId, WalletId};
 
 crate::define_reasons! {
     pending_transfer_limit_reached(client: ClientId, limit: usize) =
@@ -25,7 +25,10 @@ crate::define_reasons! {
     invoice_fee_subtracted() =
         "the fee can't be subtracted, because an invoice fixes the amount that the payee receives";
     destination_is_token_contract() =
-        "the destination is the token's own contract, where the tokens would be lost",
+        "the destination is a token's contract, where the tokens would be lost",
+        next "Check the destination address";
+    destination_burns_funds(destination: &Address) =
+        "{destination} is a burn or system address, where the funds would be lost",
         next "Check the destination address";
     fee_account_must_be_payer() =
         "a withdrawal of a native asset must pay its fee from the same account";

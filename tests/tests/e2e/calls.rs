@@ -380,6 +380,8 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
     contracts.assert_refused(&wrap, "call_invalid", "call_requires_omnibus_owner");
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
+    contracts.assert_refused(&payment, "destination_rejects", "destination_is_token_contract");
+    let payment = contracts.request(fund, "router", DOLLAR, "usdc");
     contracts.assert_refused(&payment, "destination_allowlist", "only for function calls");
     let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");
     contracts.assert_refused(&unlisted, "destination_allowlist", "call_function_not_found");

@@ -74,14 +74,17 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
         strongroom.networks.ethereum.must("anvil_setCode", json!([address, code]));
         address
     });
-    strongroom.desk.allow(&[(DEV, wallet.clone()), (DEV, closed.clone())]);
+    let burn = "0x000000000000000000000000000000000000dEaD".to_owned();
+    strongroom.desk.allow(&[&wallet, &closed, &burn].map(|address| (DEV, address.clone())));
     let custody = strongroom.desk.custody(DEV);
     let (deposit, amount, max_fee) = amounts(DEV);
     strongroom.deposit(&custody, deposit);
     let pay = |destination| Payment { custody: custody.clone(), destination, amount, max_fee };
-    let request = strongroom.desk.request(&pay(closed));
-    let refused = strongroom.desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "destination_rejects");
+    for destination in [closed, burn] {
+        let request = strongroom.desk.request(&pay(destination));
+        let refused = strongroom.desk.initiator().post("/transactions", &request);
+        assert_eq!(refused.refused(), "destination_rejects", "{request}");
+    }
 
     let (transfer, proposal) = strongroom.desk.request_withdrawal(&pay(wallet));
     let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);

@@ -17,8 +17,8 @@ use crate::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{
-    self as chains, SignedTx,
-    cardano::{CardanoTxParams, has_script},
+    self as chains, Estimate, Payment, SignedTx,
+    cardano::{CardanoTxParams, has_script, payment_credential},
 };
 use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
@@ -168,6 +168,27 @@ impl ChainNode for CardanoNode {
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         let has_script = has_script(self.network, account);
         Box::pin(async move { Ok(has_script) })
+    }
+
+    /// Our outputs have no datum, without which only native and Plutus V3 scripts can spend (CIP-69).
+    fn estimate<'a>(
+        &'a self,
+        _from: &'a Address,
+        payment: &'a Payment,
+        _tokens: &'a Tokens,
+    ) -> NodeFuture<'a, Estimate> {
+        Box::pin(async move {
+            if has_script(self.network, &payment.to)
+                && let Some(hash) = payment_credential(self.network, &payment.to)
+                && let Some(script) =
+                    self.find::<Value>(&format!("scripts/{}", hex::encode(hash))).await?
+                && let Some("plutusV1" | "plutusV2") = script.get("type").and_then(Value::as_str)
+            {
+                let reason = "it is a Plutus script that can never spend a payment without a datum";
+                return Ok(Estimate::Fails { reason: reason.to_owned() });
+            }
+            Ok(Estimate::Succeeds { gas: 0 })
+        })
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {

@@ -24,6 +24,15 @@ use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 /// The maximum number of accounts in one `getMultipleAccounts` call.
 const MAX_ACCOUNTS: usize = 100;
 
+/// The owners of all accounts that hold a program's code.
+const LOADERS: [&str; 5] = [
+    "NativeLoader1111111111111111111111111111111",
+    "BPFLoader1111111111111111111111111111111111",
+    "BPFLoader2111111111111111111111111111111111",
+    "BPFLoaderUpgradeab1e11111111111111111111111",
+    "LoaderV411111111111111111111111111111111111",
+];
+
 // The Token-2022 extensions (`ExtensionType`) that can rule out a token, depending on their
 // settings. All others, such as metadata or a permanent delegate, are accepted.
 const TRANSFER_FEE: u16 = 1;
@@ -168,6 +177,10 @@ impl SolanaNode {
         let payee = self.account(&payment.to).await?;
         let is_token =
             |owner: &Address| is(owner, &program::TOKEN) || is(owner, &program::TOKEN_2022);
+        if payee.as_ref().is_some_and(|payee| LOADERS.contains(&payee.owner.as_str())) {
+            let reason = "it is a program, from which the funds could not be spent";
+            return Ok(Estimate::Fails { reason: reason.to_owned() });
+        }
         if payee.is_some_and(|payee| is_token(&payee.owner)) {
             let reason = "it is a token's account or mint, from which the funds could not be spent: \
             expected the address that owns the account";

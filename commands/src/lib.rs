@@ -46,6 +46,7 @@ pub mod deposits;
 pub mod internal_transfers;
 mod jobs;
 mod lookup;
+pub mod missing_nodes;
 pub mod overdrafts;
 pub mod prices;
 pub mod proof;

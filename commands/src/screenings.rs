@@ -26,6 +26,9 @@ const REMINDER_S: u64 = 30 * 86_400;
 /// Users are called if something waits for observers for this long.
 pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
 
+/// How long a screening service may take before an alert is raised.
+const SERVICE_ALERT_DELAY: Duration = Duration::from_hours(1);
+
 /// The job. Its items are the transfers that no signer knows yet, the deposits that wait for
 /// compliance, the sanctions lists together, and all reviews of clients.
 pub struct Screenings(pub Bus);
@@ -218,7 +221,30 @@ fn wait(clearing: &ScreeningStatus) -> Option<StateReason> {
     };
     Some(if needs_human {
         StateReason::new(reasons::compliance_decision_needed(reason)).alert(Role::Compliance)
+    } else if let ScreeningStatus::Waits(waits) = clearing
+        && waits.values().any(|party| *party == Party::Service)
+    {
+        // A compliance server that is down can't raise an alert itself.
+        let wait = StateReason::new(reason).alert(Role::Administrator);
+        wait.delayed(SERVICE_ALERT_DELAY).shared("the compliance server")
     } else {
         StateReason::new(reason)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_screening_service_raises_a_delayed_alert() {
+        let waiting_for =
+            |party| wait(&ScreeningStatus::Waits([(ScreeningCheck::Lists, party)].into())).unwrap();
+        let silent = waiting_for(Party::Service);
+        assert_eq!(
+            (silent.alert.unwrap().role, silent.alert_delay),
+            (Role::Administrator, SERVICE_ALERT_DELAY)
+        );
+        assert_eq!(waiting_for(Party::Human).alert, None, "dust from a listed address");
+    }
 }

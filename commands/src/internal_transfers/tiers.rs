@@ -128,7 +128,8 @@ fn move_excess(
         Funds::Balance(_) => (Vec::new(), excess),
     };
     if amount.is_zero() {
-        return Ok(Step::Wait(StateReason::new(reasons::excess_in_token_utxos())));
+        let wait = StateReason::new(reasons::excess_in_token_utxos());
+        return Ok(Step::Wait(wait.alert(Role::Initiator)));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee =

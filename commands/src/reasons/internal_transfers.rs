@@ -94,7 +94,8 @@ strongroom_domain::define_reasons! {
     awaiting_rebalance() =
         "waiting for a rebalance to the colder wallet to finish";
     excess_in_token_utxos() =
-        "the funds above the max balance can't be moved, because their UTXOs also hold tokens";
+        "the funds above the max balance can't be moved, because their UTXOs also hold tokens",
+        next "Move them with a withdrawal, or propose a policy with a higher max balance";
     refill_source_empty(wallet: WalletId, asset: Asset, colder: WalletId) =
         "wallet {wallet} is low on {asset}, and wallet {colder} has none to refill it with",
         next "Fund the wallets, or propose a policy with different max balances";

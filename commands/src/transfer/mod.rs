@@ -23,6 +23,7 @@ mod call;
 mod cosigners;
 mod destination;
 mod give_up;
+mod overdue;
 mod plan;
 mod replace;
 mod sign;
@@ -200,6 +201,7 @@ impl Job for Transfers {
             (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
                 Ok(Next::Wait(undone_wait(wait, block)))
             }
+            (Next::Wait(wait), _) => Ok(Next::Wait(self.alert_if_overdue(&transfer, wait))),
             (next, _) => Ok(next),
         }
     }

@@ -448,6 +448,7 @@ impl StateReason {
     }
 
     /// Raises the alert only if the item waits for this long, because the wait usually ends by itself.
+    /// The reason doesn't need a next step then.
     #[must_use]
     pub fn delayed(self, alert_delay: Duration) -> Self {
         Self { alert_delay, ..self }
@@ -591,15 +592,20 @@ struct Scheduled<M> {
 }
 
 impl<M> Scheduled<M> {
-    /// Removes the alert from a step's wait until its delay is over.
+    /// Removes the alert from a step's wait until its delay is over. After that, a reason without a
+    /// next step gets a generic one.
     fn delay_alert(&mut self, next: &mut Next) {
         let since = self.delayed_since.take();
-        if let Next::Wait(wait) = next
-            && !wait.alert_delay.is_zero()
-            && self.delayed_since.insert(since.unwrap_or_else(Instant::now)).elapsed()
-                < wait.alert_delay
+        let Next::Wait(wait) = next else { return };
+        if wait.alert_delay.is_zero() {
+            return;
+        }
+        if self.delayed_since.insert(since.unwrap_or_else(Instant::now)).elapsed()
+            < wait.alert_delay
         {
             wait.alert = None;
+        } else if wait.reason.next_step_template().is_none() {
+            wait.reason = reasons::prolonged_wait(&wait.reason, wait.alert_delay);
         }
     }
 }

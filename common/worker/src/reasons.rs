@@ -12,6 +12,9 @@ strongroom_domain::define_reasons! {
     step_panicked() = "the job panicked, which is a bug";
     step_timed_out(timeout: Duration) = "the operation timed out after {timeout}";
     prolonged_outage(cause: Reason) = "{cause}", next "Restore the unavailable service";
+    prolonged_wait(cause: &Reason, duration: Duration) =
+        "no progress for more than {duration}: {cause}",
+        next "Find out why, because this normally resolves by itself (docs/operate/problems.md)";
     repeated_failure(cause: Reason, retry_interval: Duration) =
         "{cause}", next "Fix the cause. The job retries every {retry_interval}";
 }

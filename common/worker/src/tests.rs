@@ -173,6 +173,17 @@ async fn a_delayed_alert_opens_only_after_its_delay() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_routine_wait_gets_a_next_step_once_it_is_overdue() {
+    let (worker, _) =
+        start(1, |_, _| Ok(Next::Wait(StateReason { reason: waits::signer(), ..delayed_wait() })));
+    sleep(Duration::from_mins(58)).await;
+    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, waits::signer());
+    sleep(Duration::from_mins(4)).await;
+    let (_, alert) = worker.handle().alerts().pop_first().unwrap();
+    assert_eq!(alert.reason, reasons::prolonged_wait(&waits::signer(), Duration::from_hours(1)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_wait_starts_the_delay_of_an_alert_again() {
     // A waiting item has a step each minute, so the other wait comes after half an hour.
     let interrupted = |_, step| match step {

@@ -17,6 +17,7 @@ use strongroom_commands::{
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
     internal_transfers::InternalTransfers,
+    missing_nodes::MissingNodes,
     overdrafts::Overdrafts,
     prices::Prices,
     proof::Proofs,
@@ -97,6 +98,7 @@ pub(super) fn start(
     worker.start(SignerHealth(signers.clone()));
     worker.start(Screenings(bus.clone()));
     worker.start(Overdrafts(bus.clone()));
+    worker.start(MissingNodes { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));
     }

@@ -2,6 +2,7 @@
 //! end-to-end tests have real signers.
 
 mod expiry;
+mod missing_nodes;
 mod overdrafts;
 mod planning;
 mod restart;

@@ -405,6 +405,9 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
 pub fn confirmations(row: &Row) -> Option<String> {
     let count = |column| row.get(column).as_u64();
     let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
+    if so_far >= needed && !row.get("state_reason").is_null() {
+        return None;
+    }
     let left = count("confirmed_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
     Some(format!("{} of {needed} confirmations{}", so_far.min(needed), left.unwrap_or_default()))
 }

@@ -9,14 +9,16 @@ use strongroom_commands::{
     ceremony::Ceremonies,
     internal_transfers::InternalTransfers,
     proof::Proofs,
+    reasons::{awaiting_batch_transaction, node_tip_unknown},
     reserves::{Epochs, ITEM},
     screenings::Screenings,
     transfer::Transfers,
     worker::Job as _,
 };
 use strongroom_domain::{
-    AddressPath, AssetAmounts, Branch, Bytes, Intent, KeyId, Network, SignerId, State, Timestamp,
-    TransferId, WalletId,
+    AddressPath, AssetAmounts, Branch, Bytes, Command, DepositId, Intent, KeyId, Network, Reason,
+    SignerId, State, Timestamp, TransferId, WalletId, decide,
+    deposit::{Deposit, DepositOrigin},
     key::{KeyScheme, Protocol},
     reserves::Epoch,
     screening::ScreeningSubject,
@@ -246,7 +248,8 @@ const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
     read: |application, _, row| {
         // The job waits for the block that makes the transaction final. The transaction's own block is its first
         // confirmation, so it is `needed - 1` blocks below that one.
-        let waiting = application.worker().waiting(Transfers::NAME, row.text("transaction"));
+        let item = row.get("batch").as_str().unwrap_or_else(|| row.text("transaction"));
+        let waiting = application.worker().waiting(Transfers::NAME, item);
         let confirmed_height = waiting.and_then(|waiting| waiting.height);
         let heights = last_height(application, row)?.zip(confirmed_height);
         let (Some((last, confirmed_height)), Some(needed)) =
@@ -259,15 +262,28 @@ const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
 };
 
 const DEPOSIT_STATE_REASON: ComputedField = ComputedField {
-    column: Column::reason(
-        "state_reason",
-        "Whom the deposit waits for while observers or compliance check it.",
-    )
-    .optional(),
+    column: Column::reason("state_reason", "What the deposit waits for, other than confirmations.")
+        .optional(),
     read: |application, presenter, row| {
-        waiting(application, presenter, &[Screenings::NAME], row, "deposit")
+        if row.text("state") != "confirming" {
+            return waiting(application, presenter, &[Screenings::NAME], row, "deposit");
+        }
+        Ok(json!(credit_obstacle(application, row)?.map(|reason| presenter.view(&reason))))
     },
 };
+
+/// Returns what would keep a confirming deposit from being credited even with enough confirmations.
+fn credit_obstacle(application: &Application, row: &Row) -> Result<Option<Reason>, QueryError> {
+    let deposit: DepositId = row.read("deposit")?;
+    let refusal = application.bus().read(|state| {
+        // The projection can lag behind the state.
+        state.deposits.get(&deposit).filter(|known| matches!(known, Deposit::Confirming(_)))?;
+        decide(state, Command::CreditDeposit { deposit, confirmations: u32::MAX }, state.time).err()
+    });
+    let is_unscanned = last_height(application, row)?.is_none();
+    let no_tip = network(application, row)?.filter(|_| is_unscanned).map(node_tip_unknown);
+    Ok(refusal.map(|refusal| refusal.reason).or(no_tip))
+}
 
 const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
     column: Column::integer(
@@ -288,10 +304,15 @@ const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
 const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
     column: Column::integer(
         "confirmations_needed",
-        "How many blocks must confirm it, according to the policy in force.",
+        "How many blocks must confirm it: the policy's number, or more for a block reward.",
     )
     .optional(),
-    read: |application, _, row| Ok(json!(confirmations_needed(application, row)?)),
+    read: |application, _, row| {
+        // Only a deposit's row has an origin.
+        let origin: Option<DepositOrigin> = row.read("origin")?;
+        let maturity = u64::from(origin.map_or(0, DepositOrigin::maturity));
+        Ok(json!(confirmations_needed(application, row)?.map(|needed| needed.max(maturity))))
+    },
 };
 
 /// Computed from `confirmations_so_far` and `confirmations_needed`, so a projection must have it after them.
@@ -419,7 +440,19 @@ const TRANSFER_STATE_REASON: ComputedField = ComputedField {
     )
     .optional(),
     read: |application, presenter, row| {
-        waiting(application, presenter, &[Transfers::NAME, Screenings::NAME], row, "transaction")
+        let batch: Option<TransferId> = row.read("batch")?;
+        let Some(batch) = batch.filter(|_| row.get("batch") != row.get("transaction")) else {
+            return waiting(
+                application,
+                presenter,
+                &[Transfers::NAME, Screenings::NAME],
+                row,
+                "transaction",
+            );
+        };
+        // The batch's own reason isn't repeated, because it can name another member's client.
+        let batch_wait = application.worker().waiting(Transfers::NAME, batch);
+        Ok(json!(batch_wait.map(|_| presenter.view(&awaiting_batch_transaction(batch)))))
     },
 };
 

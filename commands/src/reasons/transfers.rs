@@ -20,6 +20,8 @@ strongroom_domain::define_reasons! {
         next "Notify the recipient. If the transfer doesn't confirm again, propose to cancel it";
     awaiting_batch() =
         "waiting for other withdrawals to batch with";
+    awaiting_batch_transaction(batch: TransferId) =
+        "waiting for batch {batch}, which pays this withdrawal";
     batch_plan_without_utxos() =
         "the batch's plan spends no UTXOs, which is a bug";
     fee_unknown_request_refused() =

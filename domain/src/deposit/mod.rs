@@ -122,7 +122,7 @@ pub enum DepositOrigin {
 impl DepositOrigin {
     /// Returns the confirmations that consensus requires before the output can be spent:
     /// `COINBASE_MATURITY` and `PEGOUT_MATURITY` in Litecoin Core's `consensus/consensus.h`.
-    const fn maturity(self) -> u32 {
+    pub const fn maturity(self) -> u32 {
         match self {
             Self::Payment | Self::Discrepancy => 1,
             Self::Coinbase => 100,

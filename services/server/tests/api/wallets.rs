@@ -2,6 +2,11 @@
 
 use crate::home::ServerHome;
 use serde_json::json;
+use strongroom_commands_testkit::{BusExt as _, TestWallet};
+use strongroom_domain::{
+    AddressPath, Command, DepositId, Network,
+    deposit::{DepositOrigin, DepositSeen},
+};
 
 #[tokio::test]
 async fn a_read_contains_every_earlier_write() {
@@ -212,5 +217,26 @@ async fn a_key_says_whose_share_has_no_backup() {
     let metrics = server.metrics().await;
     assert!(metrics.contains("strongroom_recovery_drills_overdue 0\n"), "{metrics}");
     assert!(!metrics.contains("strongroom_shares_without_backup 0\n"), "{metrics}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_confirming_block_reward_shows_what_it_waits_for() {
+    let home = ServerHome::new();
+    let (id, account, network) = (home.wallet, home.account, Network::LITECOIN_REGTEST);
+    home.with_bus(async move |bus| {
+        let address = bus.read(|state| {
+            state.wallets[&id].active().unwrap().addresses.at(AddressPath::OMNIBUS).unwrap().clone()
+        });
+        let wallet = TestWallet { id, network, account, address };
+        let payment = wallet.deposit(format!("{}:0", "ef".repeat(32)), 500_000);
+        let deposit = DepositId::derive(network, &payment.locator);
+        let seen = DepositSeen { origin: DepositOrigin::Coinbase, ..payment };
+        bus.run(Command::SeeDeposit { deposit, seen }).await;
+    });
+    let server = home.serve().await;
+    let page = server.get(&home.token("eve"), "/deposits?state=confirming").await.body;
+    assert_eq!(page["items"][0]["confirmations_needed"], 100, "{page}");
+    assert_eq!(page["items"][0]["state_reason"]["code"], "node_tip_unknown", "{page}");
     server.stop().await;
 }

@@ -68,6 +68,7 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     // Some of them have the same address and amount.
     let ten: Vec<_> = payments[1..].iter().cycle().take(10).cloned().collect();
     let (transfers, batch) = pay_together(&strongroom.desk, &ten, max_fee);
+    strongroom.desk.waits_for(&transfers[0], "awaiting_batch_transaction");
     let together = strongroom.settle(network, &batch);
     let txid = text(&together["transaction"], "txid");
     assert!(strongroom.node_knows(network, &txid));

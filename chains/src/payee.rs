@@ -22,6 +22,7 @@ pub enum Payee {
 /// Returns every address, on any network, that pays the same key or script as `text`.
 ///
 /// `text` may use any valid encoding. The result is empty if it is not an address on any network.
+/// Custom networks are covered, because all EVM networks share one address format.
 pub fn equivalent_addresses(text: &str) -> BTreeSet<Address> {
     let mut forms = BTreeSet::new();
     for network in Network::ALL {

@@ -44,7 +44,7 @@ fn signature_request(
 #[derive(Serialize)]
 struct WalletLine<'a> {
     wallet: WalletId,
-    network: &'static str,
+    network: &'a str,
     protocol: &'static str,
     key: &'a Bytes,
     /// `None` if the key has not signed.

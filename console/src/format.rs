@@ -6,7 +6,9 @@ use std::fmt::Display;
 use askama::{Template, filters::Safe};
 use qrcode::{Color, QrCode};
 use strongroom_api::rest::encoded;
-use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, UserId, policy::format_amount};
+use strongroom_domain::{
+    Amount, Asset, Network, NetworkClass, Timestamp, Tokens, UserId, policy::format_amount,
+};
 use strongroom_projections::Row;
 
 use crate::{
@@ -127,6 +129,8 @@ pub fn asset_name(asset: Asset) -> String {
     let network = asset.network();
     // If several networks have this coin, the first one is its home.
     let home = Network::ALL.into_iter().find(|network| network.symbol() == symbol);
+    // Nothing verifies a custom network's symbol, so it doesn't earn a mainnet asset's name.
+    let home = home.filter(|_| network.class() != NetworkClass::Custom);
     let native_asset = home.and_then(Network::public_names).map(|names| names.asset);
     let token = TOKEN_NAMES.into_iter().find(|(listed, _)| *listed == symbol);
     let name = native_asset.or(token.map(|(_, name)| name)).unwrap_or(&symbol);
@@ -137,8 +141,11 @@ pub fn asset_name(asset: Asset) -> String {
     }
 }
 
-/// `Ethereum`, `Litecoin regtest`.
+/// `Ethereum`, `Litecoin regtest`, `evm-59144-eth`.
 pub fn network_name(network: Network) -> String {
+    if network.class() == NetworkClass::Custom {
+        return network.to_string();
+    }
     network.public_names().map_or_else(|| words(network.name()), |names| names.network.to_owned())
 }
 
@@ -582,6 +589,7 @@ mod tests {
         for (asset, shown) in [
             ("ethereum/eth", "Ether"),
             ("arbitrum/eth", "Ether on Arbitrum"),
+            ("evm-777-eth/eth", "ETH on evm-777-eth"),
             ("ethereum-dev/eth", "Ether on Ethereum dev"),
             ("ethereum/btc", "Bitcoin on Ethereum"),
             ("tron/usdt", "Tether on Tron"),

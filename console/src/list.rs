@@ -208,11 +208,17 @@ impl PageContext {
         let mut assets = if self.may("read_wallets") {
             self.native_assets()
         } else {
-            Network::ALL.map(Network::native_asset).into()
+            self.networks().into_iter().map(Network::native_asset).collect()
         };
         assets.extend(self.tokens.0.keys());
         let choices = assets.into_iter().map(Choice::asset);
         [Choice::new("", "All assets")].into_iter().chain(choices).collect()
+    }
+
+    /// The networks that the policy admits.
+    pub(super) fn networks(&self) -> Vec<Network> {
+        self.policy(|policy| Some(policy.confirmations.keys().copied().collect()))
+            .unwrap_or_default()
     }
 
     /// The coins of the networks that have a wallet. Empty if the user may not read wallets.

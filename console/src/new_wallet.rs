@@ -66,8 +66,7 @@ enum KeyProgress {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let NewWalletQuery { network } = context.query()?;
-    let networks = context.policy(|policy| Some(policy.confirmations.keys().copied().collect()));
-    let mut networks: Vec<Network> = networks.unwrap_or_default();
+    let mut networks = context.networks();
     networks.retain(|network| !network.has_own_node());
     let chosen = network.filter(|network| networks.contains(network)).map(NetworkChoice::new);
     let key = match &chosen {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
-    Amount, Asset, ClientId, Date, Network, UserId,
+    Amount, Asset, ClientId, Date, UserId,
     call::{Call, CallParameter, Function},
     policy::Destination,
 };
@@ -278,7 +278,7 @@ async fn read_payer(
 /// Reads the wallets that can hold the asset.
 async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, ApiError> {
     let mut wallets = Vec::new();
-    for network in Network::ALL {
+    for network in context.networks() {
         if network.holds(asset) {
             let filter = Filter::equals("network", network);
             wallets.extend(context.newest(&WALLETS, filter, MAX_OPTIONS).await?);

@@ -6,7 +6,8 @@
 //! of its *items* is a separate asset.
 
 use crate::{
-    Address, Amount, Network, TextError, nft_id::NftId, reason::AssetAmount, text::as_text,
+    Address, Amount, Network, NetworkClass, TextError, nft_id::NftId, reason::AssetAmount,
+    text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -29,8 +30,7 @@ pub struct Asset {
 /// Amounts by asset. A missing entry means zero.
 pub type AssetAmounts = BTreeMap<Asset, Amount>;
 
-/// Symbols are short because the names of projection counters, which are limited to 40 characters,
-/// contain asset names.
+/// Symbols are short because every [`Asset`] stores one inline.
 const MAX_SYMBOL_CHARS: usize = 12;
 
 /// Up to 12 characters of `a-z` and `0-9`, padded with zero bytes. An array, so that [`Asset`] is
@@ -108,7 +108,7 @@ impl Asset {
     /// Returns the ticker in uppercase. All items of a collection share one.
     pub fn symbol(self) -> String {
         match self.token {
-            None => self.network.symbol().to_owned(),
+            None => self.network.symbol(),
             Some(symbol) => symbol.to_string().to_uppercase(),
         }
     }
@@ -304,12 +304,20 @@ impl Tokens {
 
     /// Like [`Self::display_amount`], but adds the amount in base units for exact comparison:
     /// `0.50000000 LTC (50000000 litoshi)`.
+    ///
+    /// Testnets and custom networks reuse the symbols of mainnet assets, so their amounts end in
+    /// `[testnet]` or `[custom network]`.
     pub fn quantity(&self, amount: Amount, asset: Asset) -> String {
         let display_amount = self.display_amount(amount, asset);
         let unit = if asset.is_native() { asset.network().base_unit() } else { "base units" };
+        let class = match asset.network().class() {
+            NetworkClass::Mainnet | NetworkClass::Local => "",
+            NetworkClass::Testnet => " [testnet]",
+            NetworkClass::Custom => " [custom network]",
+        };
         match self.decimals(asset) {
-            None | Some(0) => display_amount,
-            Some(_) => format!("{display_amount} ({amount} {unit})"),
+            None | Some(0) => format!("{display_amount}{class}"),
+            Some(_) => format!("{display_amount} ({amount} {unit}){class}"),
         }
     }
 }
@@ -348,7 +356,7 @@ mod tests {
         );
         assert_eq!((ape.without_item(), bayc.without_item()), (bayc, bayc));
         assert_eq!(bayc.with_item(ape.item().unwrap()), ape);
-        assert!(size_of::<Asset>() <= 56, "it is copied everywhere");
+        assert!(size_of::<Asset>() <= 72, "it is copied everywhere");
         for wrong in ["ethereum/bayc#", "ethereum/bayc#07", "ethereum/eth#1", "litecoin/ltc#1"] {
             assert!(wrong.parse::<Asset>().is_err(), "{wrong}");
         }
@@ -364,6 +372,18 @@ mod tests {
         let token = Token { id, decimals: 6, min_sweep: single, closed: false };
         let tokens = Tokens([(usdc, token)].into());
         assert!(tokens.get("polygon/usdc#1".parse().unwrap()).is_none(), "it has no items");
+    }
+
+    #[test]
+    fn other_ether_cannot_pass_for_mainnet_ether() {
+        for (asset, suffix) in [
+            ("ethereum/eth", "ETH (1 wei)"),
+            ("ethereum-sepolia/eth", "ETH (1 wei) [testnet]"),
+            ("evm-777-eth/eth", "ETH (1 wei) [custom network]"),
+        ] {
+            let shown = Tokens::default().quantity(Amount::new(1), asset.parse().unwrap());
+            assert!(shown.ends_with(suffix), "{shown}");
+        }
     }
 
     #[test]

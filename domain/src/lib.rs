@@ -120,18 +120,20 @@ pub use decision::{
     check_batchable, check_builds, check_deposit_observed, check_frozen, check_label,
     check_request_frozen, check_trusted, checks_of, credited_account, decide, evaluate_policy,
     fact_content, form_batch, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
-    is_proposal_void, max_balance_of, max_cancellation_fee, missing_observers, newest_result,
-    next_path, node_headroom, permanent_refusal, planned_change, proposal_context,
-    restoring_change, screening_status,
+    is_proposal_void, max_balance_of, missing_observers, newest_result, next_path, node_headroom,
+    permanent_refusal, planned_change, proposal_context, restoring_change, screening_status,
 };
-pub use decision::{MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped};
+pub use decision::{
+    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
+    max_cancellation_fee,
+};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
-pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
+pub use network::{FundsModel, Network, NetworkClass, NetworkError, PublicNames, SignatureKind};
 pub use nft_id::NftId;
 pub use order::{Date, DateError};
 pub use reason::{Reason, ReasonRenderer};

@@ -69,7 +69,7 @@ pub struct Payment {
 
 /// Returns a deposit, a withdrawal and a max fee that suit the network.
 pub fn amounts(network: Network) -> (u128, u128, u128) {
-    match network.symbol() {
+    match network.symbol().as_str() {
         "BTC" | "BCH" => (50_000_000, 20_000_000, 50_000),
         "LTC" => (500_000_000, 200_000_000, 500_000),
         "SOL" => (5_000_000_000, 2_000_000_000, 10_000_000),

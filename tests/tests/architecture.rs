@@ -505,6 +505,8 @@ fn only_few_files_name_a_chain_family_or_a_network() {
     let names: BTreeSet<&str> = Network::ALL
         .iter()
         .flat_map(|network| [network.name().split('-').next().unwrap(), network.namespace()])
+        // Also an ordinary word, as in "base fee".
+        .filter(|name| *name != "base")
         .collect();
     let is_name = |word: &str| {
         let word = word.to_lowercase();

@@ -1,4 +1,4 @@
-//! Network parameters for Bitcoin, Litecoin, Bitcoin Cash and their regtest networks.
+//! Network parameters for Bitcoin, Litecoin, Bitcoin Cash and their testnets.
 //!
 //! These networks share all code in the `bitcoin` module, which takes a [`Chain`] wherever they
 //! differ.
@@ -74,6 +74,22 @@ const BITCOIN_REGTEST: Chain = Chain {
     ..BITCOIN
 };
 
+/// All signets share a genesis block, so `split` is block 1 of the default signet.
+const BITCOIN_SIGNET: Chain = Chain {
+    network: Network::BITCOIN_SIGNET,
+    hrp: "tb",
+    genesis: "00000008819873e925422c1ff0f99f7cc9bbb232af63a077a480a3633bee1ef6",
+    split: Some((1, "00000086d6b2636cb2a392d45edc4ec544a10024d30141c9adf4bfd9de533b53")),
+    ..BITCOIN_REGTEST
+};
+
+const BITCOIN_TESTNET4: Chain = Chain {
+    network: Network::BITCOIN_TESTNET4,
+    hrp: "tb",
+    genesis: "00000000da84f2bafbbc53dee25a72ae507ff4914b867c565be350b0da8bf043",
+    ..BITCOIN_REGTEST
+};
+
 /// Litecoin Core 0.21 has ten times Bitcoin's `dustrelayfee` and the same `minrelaytxfee`. Nodes
 /// accept replacements (BIP 125) only with `-mempoolreplacement=1`, which is not the default.
 const LITECOIN: Chain = Chain {
@@ -104,6 +120,13 @@ const LITECOIN_REGTEST: Chain = Chain {
     ..LITECOIN
 };
 
+const LITECOIN_TESTNET: Chain = Chain {
+    network: Network::LITECOIN_TESTNET,
+    hrp: "tltc",
+    genesis: "4966625a4b2851d9fdee139e56211a0d88575f59ed816ff5e6a63deb4e3e29a0",
+    ..LITECOIN_REGTEST
+};
+
 /// Parameters of Bitcoin Cash Node 28. `split` is the first block not shared with eCash, the most
 /// recent fork.
 const BITCOIN_CASH: Chain = Chain {
@@ -120,10 +143,13 @@ const BITCOIN_CASH_REGTEST: Chain =
 
 impl Chain {
     /// Every supported network in the Bitcoin family.
-    pub const ALL: [&'static Self; 6] = [
+    pub const ALL: [&'static Self; 9] = [
         &BITCOIN,
+        &BITCOIN_SIGNET,
+        &BITCOIN_TESTNET4,
         &BITCOIN_REGTEST,
         &LITECOIN,
+        &LITECOIN_TESTNET,
         &LITECOIN_REGTEST,
         &BITCOIN_CASH,
         &BITCOIN_CASH_REGTEST,

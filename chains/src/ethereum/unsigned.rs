@@ -306,8 +306,9 @@ pub struct Chain {
 impl Chain {
     /// Takes the chain ID from the network's CAIP-2 ID. Fails if `network` is not an EVM network.
     pub fn for_network(network: Network) -> Result<Self, TransactionError> {
-        let id = network.caip2().strip_prefix("eip155:").and_then(|id| id.parse().ok());
-        id.map(|id| Self { network, id })
+        network
+            .chain_id()
+            .map(|id| Self { network, id })
             .ok_or_else(|| bad(format!("{network} is not an EVM network")))
     }
 }

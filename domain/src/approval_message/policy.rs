@@ -7,7 +7,7 @@
 
 use super::{Message, MessageValue, Phrase, duration, phrase};
 use crate::{
-    AccountId, Digest, Network, Token, Tokens,
+    AccountId, Digest, Network, NetworkClass, Token, Tokens,
     account::Account,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules,
@@ -141,14 +141,16 @@ impl PolicyParts {
             let need = phrase!("need {}", Phrase::join(", ", book_transfers));
             facts.add(phrase!("book transfers between accounts"), need, book_transfers);
         }
-        for (stage, depths) in [("confirmed", confirmations), ("finalized", finalized_after)] {
-            for (network, blocks) in depths {
-                facts.add(
-                    phrase!("{} on {}", stage, network),
-                    phrase!("after {} blocks", blocks),
-                    blocks,
-                );
-            }
+        for (network, blocks) in confirmations {
+            let sentence = phrase!("after {} blocks{}", blocks, describe_network(policy, *network));
+            facts.add(phrase!("confirmed on {}", network), sentence, blocks);
+        }
+        for (network, blocks) in finalized_after {
+            facts.add(
+                phrase!("finalized on {}", network),
+                phrase!("after {} blocks", blocks),
+                blocks,
+            );
         }
         for (network, max) in cancellation_fees {
             let cost = phrase!(
@@ -358,6 +360,25 @@ impl Fact {
 fn clause(words: &'static str, values: impl IntoIterator<Item: MessageValue>) -> Option<Phrase> {
     let list = Phrase::join(", ", values);
     (!list.is_empty()).then(|| phrase!("{} {}", words, list))
+}
+
+/// Describes what admitting a network risks: whether its funds are real, and how many observers
+/// verify its deposits. `None` if it has no public chain.
+fn describe_network(policy: &Policy, network: Network) -> Option<Phrase> {
+    let class = match network.class() {
+        NetworkClass::Mainnet => phrase!("mainnet"),
+        NetworkClass::Testnet | NetworkClass::Local => phrase!("testnet"),
+        NetworkClass::Custom => {
+            phrase!("CUSTOM network: verify the symbol of chain ID {}", network.chain_id())
+        }
+    };
+    let observers = match policy.observers_of_network(network) {
+        0 => phrase!("NONE"),
+        count => phrase!("{}", count),
+    };
+    network
+        .has_public_chain()
+        .then(|| phrase!("; {}; observers of every deposit: {}", class, observers))
 }
 
 fn describe_travel_rule(rules: &TravelRules) -> Phrase {

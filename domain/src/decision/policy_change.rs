@@ -43,6 +43,10 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     if policy.version <= state.governance.in_force()?.policy.version {
         return void(state, id, &reasons::superseded_by_newer_policy());
     }
+    // A wallet can have been created during the time lock.
+    if let Err(refusal) = policy.check_keeps_networks(state) {
+        return void(state, id, &refusal.reason);
+    }
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
     match state.decide_governance(governance::Command::EnactPolicy(changed)) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),

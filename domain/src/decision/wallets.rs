@@ -46,6 +46,7 @@ pub(super) fn create_wallet(
     tiers::check_network(network, tier)?;
     tiers::check_clocks(governance, network, &active.all_signers())?;
     tiers::check(state, active, tier, active.all_signers())?;
+    governance.policy.check_admits(network)?;
     let events = state.decide_wallet(id, wallet::Command::Create(created))?;
     Ok(events.and(state.decide_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
 }

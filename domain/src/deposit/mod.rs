@@ -216,6 +216,7 @@ pub enum Deposit {
 
 /// A command for the [`Deposit`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a command is consumed at once")]
 pub enum Command {
     /// Records the deposit in a block. Idempotent for the same block.
     See(DepositSeen),

@@ -78,8 +78,8 @@ pub struct Policy {
     /// The approvals that a book transfer requires. If empty, book transfers are disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub book_transfers: Vec<Requirement>,
-    /// The number of blocks after which a deposit or transfer is confirmed, counting the block that
-    /// contains it.
+    /// The admitted networks, each with the number of blocks after which a deposit or transfer is
+    /// confirmed, counting the block that contains it. Wallets can exist only on these networks.
     pub confirmations: BTreeMap<Network, u32>,
     /// Per-network overrides of the finality depth, in blocks. See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

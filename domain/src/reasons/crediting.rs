@@ -36,7 +36,7 @@ crate::define_reasons! {
     deposit_already_recorded(deposit: DepositId) =
         "deposit {deposit} is already recorded";
     confirmations_not_configured(network: Network) =
-        "the policy doesn't specify the required confirmations for {network}",
+        "the policy doesn't admit the network {network}",
         next "Add the network to the policy's `confirmations`";
     deposit_blocked_by_shortfall(wallet: WalletId, asset: Asset) =
         "wallet {wallet} has a shortfall in {asset}: the chain shows less than the ledger",

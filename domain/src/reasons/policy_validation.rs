@@ -40,6 +40,14 @@ crate::define_reasons! {
     duplicate_destination_label(network: Network, label: &Label) =
         "two destinations on {network} have the label {label}",
         next "Rename one of them";
+    too_many_policy_networks(max: usize) =
+        "a policy can admit at most {max} networks";
+    duplicate_chain_id(network: Network, other: Network) =
+        "{network} has the same chain ID as {other}",
+        next "Keep only one of them in `confirmations`";
+    network_has_wallets(network: Network) =
+        "{network} has wallets, so it can't be removed from `confirmations`",
+        next "To stop withdrawals on it, add a `forbid` rule";
     zero_confirmations() =
         "`confirmations` must be at least 1 for every network";
     finalized_before_confirmed() =

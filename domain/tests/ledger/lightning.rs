@@ -87,6 +87,9 @@ const PAYER_IN_NODE: AccountAddress =
 /// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
 fn ledger_without_node_policy() -> TestLedger {
     let mut ledger = TestLedger::initialized();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a0)), |policy| {
+        policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
+    });
     ledger.generate_key(frost_plan(), 0x90);
     let protocol = Protocol::FrostEd25519;
     ledger.generate_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);
@@ -134,7 +137,6 @@ fn enact_node_policy(ledger: &mut TestLedger) {
             let label = label(name);
             policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
         }
-        policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
         let [max, keep, low] = [MAX_BALANCE, MAX_BALANCE, 0].map(Amount::new);
         let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: VAULT };
         let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(10_000_000) };

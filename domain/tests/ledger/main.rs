@@ -43,6 +43,7 @@ mod labels;
 mod lightning;
 mod max_balances;
 mod messages;
+mod networks;
 mod nfts;
 mod observers;
 mod offline_sessions;

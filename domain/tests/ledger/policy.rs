@@ -126,15 +126,11 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
 }
 
 #[test]
-fn withdrawals_need_a_max_fee_rule_and_deposits_a_confirmation_count() {
+fn withdrawals_need_a_max_fee_rule() {
     let mut ledger = TestLedger::with_wallets();
     enact(&mut ledger, PROPOSAL, |policy| {
         policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::MaxFee(_)));
-        policy.confirmations.clear();
     });
-    let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
-    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.refused(Command::CreditDeposit { deposit, confirmations: 99 }, ErrorCode::PolicyInvalid);
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(events.len(), 2, "requested and refused");
     assert_eq!(Amount::ZERO, ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked());

@@ -12,7 +12,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
-use strongroom_domain::Network;
+use strongroom_domain::{Network, NetworkClass};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
@@ -269,9 +269,11 @@ fn specification(
     text
 }
 
-/// anvil can be the node of each of them.
+/// anvil can be the node of each of them. A test admits any other EVM network itself.
 fn evm_networks() -> impl Iterator<Item = Network> {
-    Network::ALL.into_iter().filter(|network| network.namespace() == "eip155")
+    Network::ALL
+        .into_iter()
+        .filter(|network| network.chain_id().is_some() && network.class() != NetworkClass::Testnet)
 }
 
 fn rules(text: &mut String) {

@@ -29,6 +29,7 @@ pub(crate) mod process;
 pub(crate) mod rpc;
 mod solana;
 mod starknet;
+mod testnet;
 mod tool;
 mod tron;
 
@@ -49,5 +50,6 @@ pub use memory_node::MemoryNode;
 pub use rpc::RpcFault;
 pub use solana::{SPL, Validator};
 pub use starknet::Devnet;
+pub use testnet::OfflineTestnet;
 pub use tool::{find, tool};
 pub use tron::Tron;

@@ -2,7 +2,11 @@
 //! Also payments to contracts, and of whole balances.
 
 use serde_json::{Value, json};
-use strongroom_domain::Network;
+use strongroom_domain::{
+    Amount, Network,
+    policy::{Approvals, MaxFee, Policy},
+};
+use strongroom_domain_testkit::genesis::{quorum, rule};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::COIN;
@@ -54,6 +58,37 @@ fn arbitrum_pays_native_asset_and_tokens() {
 #[test]
 fn optimism_pays_native_asset_and_tokens_and_for_publishing() {
     native_asset_and_tokens_are_paid_on(Network::OPTIMISM);
+}
+
+/// Admits a network that the sandbox's policy lacks, with the rules that a withdrawal needs.
+fn admit(strongroom: &Deployment, network: Network) {
+    let mut policy: Policy = serde_json::from_value(strongroom.desk.policy()).unwrap();
+    policy.confirmations.insert(network, 3);
+    let (_, _, max_fee) = amounts(network);
+    policy.rules.extend([
+        rule("admitted-quorum", Approvals { require: quorum(2, "approvers") }),
+        rule("admitted-fees", MaxFee { asset: network.native_asset(), max: Amount::new(max_fee) }),
+    ]);
+    strongroom.desk.enact(json!(policy));
+}
+
+#[test]
+fn a_custom_network_is_admitted_once_and_pays() {
+    let network = "evm-777-tst".parse().unwrap();
+    let mut strongroom = Deployment::temporary(Networks::with_evm(network));
+    admit(&strongroom, network);
+    let payment = strongroom.prepare_withdrawal(network, 1);
+    strongroom.withdraw(&payment);
+    let balance =
+        strongroom.networks.ethereum.must("eth_getBalance", json!([payment.destination, "latest"]));
+    assert_eq!(balance, json!(format!("{:#x}", payment.amount)));
+
+    let mut policy: Policy = serde_json::from_value(strongroom.desk.policy()).unwrap();
+    policy.version += 1;
+    policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
+    let alias = json!({ "subject": { "policy_change": policy } });
+    assert_eq!(strongroom.desk.initiator().post("/proposals", &alias).refused(), "policy_invalid");
+    strongroom.audit_and_stop();
 }
 
 const DEV: Network = Network::ETHEREUM_DEV;

@@ -7,12 +7,13 @@ use super::{
     EthereumNode,
     quantity::{Quantity, parse_returned},
 };
-use crate::NodeError;
+use crate::{NodeError, transport::ChainIdCheck};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::{SolCall, sol};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{Estimate, ethereum::EthereumTxParams};
+use strongroom_domain::{Network, NetworkClass};
 
 sol! {
     /// The fee getters of Optimism's `GasPriceOracle` predeploy.
@@ -56,6 +57,20 @@ impl EthereumNode {
         let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
         Ok(EthereumTxParams { next_base_fee, priority_fee, gas, other_costs })
     }
+}
+
+/// Returns the check that a custom network's name has the right fee model. With the wrong one, every
+/// transaction would cost more than was planned, or none could be planned.
+pub(super) fn fee_model_check(network: Network) -> Option<ChainIdCheck> {
+    fn fee_model(has_oracle: bool) -> String {
+        format!("fee model `{}`", if has_oracle { "op" } else { "evm" })
+    }
+    (network.class() == NetworkClass::Custom).then(|| ChainIdCheck {
+        method: "eth_getCode",
+        params: json!([ORACLE, "latest"]),
+        read: |code| Some(fee_model(code.as_str()? != "0x")),
+        expected: fee_model(!network.caps_costs()),
+    })
 }
 
 /// Returns Optimism's operator fee for this much gas, which receipts omit. Uses the current price,

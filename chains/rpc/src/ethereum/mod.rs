@@ -56,7 +56,8 @@ impl EthereumNode {
             read: |response| quantity::parse(response.as_str()?).map(|id| id.to_string()),
             expected: chain.id.to_string(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
+        let checks = [chain_id_check].into_iter().chain(fees::fee_model_check(chain.network));
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), checks.collect())?;
         Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 

@@ -12,8 +12,11 @@ use super::{
     Requirement, Scope, Threshold, TimeSpan,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Reason, Refusal, Token, approval_message, reasons};
-use std::{collections::BTreeSet, ops::RangeInclusive};
+use crate::{Asset, ErrorCode, Network, Reason, Refusal, State, Token, approval_message, reasons};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +32,7 @@ pub const MIN_EPOCH_S: u64 = 3_600;
 const MAX_BYTES: usize = 1_000_000;
 /// The maximum number of rules in a policy.
 pub const MAX_RULES: usize = 1_000;
+const MAX_NETWORKS: usize = 200;
 const MAX_TOKENS: usize = 1_000;
 /// With more decimals, one whole unit would exceed 2^128 base units.
 const MAX_DECIMALS: u8 = 38;
@@ -158,9 +162,43 @@ impl Policy {
         Ok(())
     }
 
+    /// Checks that no EVM chain is admitted under two names, which would credit its deposits twice
+    /// and make a transaction that is signed for one valid on the other.
+    fn check_networks(&self) -> Result<(), Refusal> {
+        if self.confirmations.len() > MAX_NETWORKS {
+            return invalid(reasons::too_many_policy_networks(MAX_NETWORKS));
+        }
+        let mut by_chain_id = BTreeMap::new();
+        for network in self.confirmations.keys().copied() {
+            if let Some(other) = network.chain_id().and_then(|id| by_chain_id.insert(id, network)) {
+                return invalid(reasons::duplicate_chain_id(network, other));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a network that no quorum has admitted by adding it to `confirmations`.
+    pub(crate) fn check_admits(&self, network: Network) -> Result<(), Refusal> {
+        if self.confirmations.contains_key(&network) {
+            return Ok(());
+        }
+        invalid(reasons::confirmations_not_configured(network))
+    }
+
+    /// Checks that the policy admits the network of every wallet. A network without wallets can be
+    /// removed, so that a mistyped name doesn't occupy its chain ID forever.
+    pub(crate) fn check_keeps_networks(&self, state: &State) -> Result<(), Refusal> {
+        let mut in_use = state.wallets.keys().filter_map(|wallet| state.network_of(*wallet));
+        match in_use.find(|network| !self.confirmations.contains_key(network)) {
+            None => Ok(()),
+            Some(network) => invalid(reasons::network_has_wallets(network)),
+        }
+    }
+
     /// Validates everything except the rules.
     fn check_settings(&self) -> Result<(), Refusal> {
         self.check_allowlist()?;
+        self.check_networks()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
             return invalid(reasons::zero_confirmations());
         }

@@ -5,7 +5,7 @@
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
 use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
-use crate::{Asset, Network, Reason, reasons};
+use crate::{Asset, Network, NetworkClass, Reason, reasons};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -105,10 +105,7 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
             Scope { over, ..rule.scope.clone() }.covers(&whole_network)
         })
     };
-    // Only public chains have a regular block interval; development chains and our own Lightning
-    // node don't. `seconds_for(1)` is that interval, or `None` if there is none.
-    let public_networks =
-        policy.confirmations.keys().filter(|network| network.seconds_for(1).is_some());
+    let public_networks = policy.confirmations.keys().filter(|network| network.has_public_chain());
     for network in public_networks.filter(|network| !is_observed(network)) {
         let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
         let reason = reasons::network_unobserved(*network);
@@ -157,7 +154,11 @@ pub(super) fn assets(policy: &Policy, scope: &Scope) -> Vec<Asset> {
         (scope.assets.is_empty() || scope.assets.contains(asset)) && scope.has_networks_of(*asset)
     };
     let tokens = policy.tokens.0.keys().copied();
-    Network::ALL.map(Network::native_asset).into_iter().chain(tokens).filter(fits).collect()
+    // Custom networks can't be enumerated, so only admitted ones count.
+    let admitted = policy.confirmations.keys().copied();
+    let custom = admitted.filter(|network| network.class() == NetworkClass::Custom);
+    let native = Network::ALL.into_iter().chain(custom).map(Network::native_asset);
+    native.chain(tokens).filter(fits).collect()
 }
 
 /// Whether some value matches both scope filters. An empty set matches everything.

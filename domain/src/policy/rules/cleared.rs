@@ -182,6 +182,13 @@ impl Policy {
         self.max_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
 
+    /// Returns how many observers must attest every deposit on a network. Rules that skip some
+    /// deposits don't count.
+    pub(crate) fn observers_of_network(&self, network: Network) -> u8 {
+        let whole_network = Scope { networks: [network].into(), ..Scope::default() };
+        self.max_observers(network, |scope| scope.covers(&whole_network))
+    }
+
     fn max_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
         // Observers can't see the balance of our own Lightning node.
         let rules = self.observer_rules().filter(|_| !network.has_own_node());

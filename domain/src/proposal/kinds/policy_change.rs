@@ -6,7 +6,8 @@ use crate::{approval_message::policy, governance::ActiveGovernance, policy::Poli
 
 impl ProposalAction for Policy {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        state.governance.in_force()?.check_next_policy(self)
+        state.governance.in_force()?.check_next_policy(self)?;
+        self.check_keeps_networks(state)
     }
 
     fn delay_s(&self, governance: &ActiveGovernance) -> u64 {

@@ -41,7 +41,6 @@ fn home_with_token() -> ServerHome {
     let home = ServerHome::new();
     home.with_bus(async move |bus| {
         bus.change_policy(|policy| {
-            policy.confirmations.insert(Network::ETHEREUM_DEV, 6);
             policy.tokens.0.insert(USDC.parse().unwrap(), from_value(token).unwrap());
             policy.destinations.push(from_value(destination).unwrap());
             policy.rules.push(from_value(rule).unwrap());

@@ -123,7 +123,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     browser.await_text("h1", "Balances are not verified on chain");
     browser.goto(&strongroom.server.page("/withdrawals"));
     browser.assert_fits();
-    browser.await_text("main", NETWORK.symbol());
+    browser.await_text("main", &NETWORK.symbol());
     assert!(browser.find("a[href='/withdrawals/new']").is_none());
     browser.close(&[]);
     has_lost_the_device(strongroom, "vic", code.as_str().unwrap());

@@ -7,3 +7,4 @@ mod litecoin;
 mod outages;
 mod port;
 mod taproot;
+mod testnets;

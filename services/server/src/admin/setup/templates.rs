@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use strongroom_cli::{enrollment_file::ApproverEnrollment, policy_file};
-use strongroom_domain::Network;
+use strongroom_domain::{Network, NetworkClass};
 
 use super::{NodeArgument, ServerSetup};
 use crate::admin::governance_spec::EnrollmentFile;
@@ -19,14 +19,11 @@ const POLICY: &str = include_str!("../../../../../docs/operate/policy.example.to
 /// Where the package has the controls.
 const CONTROLS: &str = "/usr/share/strongroom/controls";
 
-/// A new policy waits for as many blocks as come in this time, after which Ethereum and its rollups are final.
-const CONFIRMATION_TIME_S: u64 = 900;
-const MIN_CONFIRMATIONS: u64 = 6;
-
 /// For each coin: about as many as one bitcoin is worth, and a max fee that its network's usual payments fit in.
 /// Other coins get the example's amounts.
-const COINS: [(&str, u32, &str); 9] = [
+const COINS: [(&str, u32, &str); 10] = [
     ("ADA", 100_000, "3"),
+    ("AVAX", 5_000, "0.05"),
     ("BCH", 200, "0.001"),
     ("BNB", 100, "0.005"),
     ("ETH", 25, "0.01"),
@@ -79,11 +76,14 @@ pub(super) fn policy(networks: &[Network]) -> Result<String> {
     let (network_rules, allowlist) = split_before(rest, "# The allowlist.")?;
     let mut text = head.to_owned();
     for network in networks {
-        let _ = write!(text, "\n{network} = {}", confirmations(*network));
+        let _ = write!(text, "\n{network} = {}", network.default_confirmations());
+        if network.class() == NetworkClass::Custom {
+            text.push_str("    # only a guess: look up when this network's blocks are final");
+        }
     }
     text.push_str(general_rules);
-    // Development chains have no usual speed, and no funds to protect.
-    let public_networks = networks.iter().filter(|network| network.seconds_for(1).is_some());
+    // Development chains have no funds to protect.
+    let public_networks = networks.iter().filter(|network| network.has_public_chain());
     let public_networks: Vec<_> = public_networks.map(quoted).collect();
     if !public_networks.is_empty() {
         text.push_str(&observer_rule.replace(&quoted(example), &public_networks.join(", ")));
@@ -115,13 +115,6 @@ fn with_amounts_of(network: Network, rules: &str) -> String {
         .replace("up_to = \"1\"", &format!("up_to = \"{scale}\""))
         .replace("max = \"25 ", &format!("max = \"{} ", scale.saturating_mul(25)))
         .replace("max = \"0.001 ", &format!("max = \"{max_fee} "))
-}
-
-fn confirmations(network: Network) -> u64 {
-    // Some networks make several blocks in a second, so the time of a thousand is used.
-    let seconds = network.seconds_for(1_000);
-    let blocks = seconds.and_then(|seconds| (CONFIRMATION_TIME_S * 1_000).checked_div(seconds));
-    blocks.unwrap_or_default().max(MIN_CONFIRMATIONS)
 }
 
 /// `strongroom.toml`.
@@ -246,9 +239,12 @@ mod tests {
     fn a_new_policy_has_each_network_and_no_destination() {
         let mut networks = Network::ALL.to_vec();
         networks.retain(|network| !network.has_own_node());
+        networks.push("evm-11297108109-abcdef7".parse().unwrap());
         let policy = policy_file::read(&policy(&networks).unwrap(), 1).unwrap();
         assert_eq!(policy.confirmations.len(), networks.len());
         assert_eq!(policy.confirmations[&Network::ARBITRUM], 3_600);
+        assert_eq!(policy.confirmations[&Network::SOLANA], 1);
+        policy.check().unwrap();
         assert_eq!(policy.rules.len(), 2 + 4 * networks.len());
         assert_eq!(lint_observers(&policy, None), []);
         assert!(policy.destinations.is_empty());

@@ -214,7 +214,7 @@ fn specification(allowed: &Address) -> String {
     let _ = write!(
         text,
         "[policy]\nschema = 1\nproposals_stay_open = \"1h\"\n\
-         [policy.confirmations]\nlitecoin-regtest = 6\n\
+         [policy.confirmations]\nlitecoin-regtest = 6\nethereum-dev = 6\n\
          [[policy.destination]]\nnetwork = \"litecoin-regtest\"\naddress = \"{allowed}\"\n\
          label = \"exchange\"\n\
          [[policy.rule]]\nid = \"what-we-pay\"\npermit = true\n\

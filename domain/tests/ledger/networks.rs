@@ -1,0 +1,103 @@
+//! Tests the admission of networks through the policy's `confirmations`.
+
+use crate::{
+    commands::*,
+    genesis::*,
+    governance::proposal_id,
+    ledger::*,
+    names::*,
+    policy::{enact, propose},
+};
+use strongroom_domain::{
+    Amount, Command, ErrorCode, Network,
+    approval_message::policy_facts,
+    policy::{Cleared, Policy, Threshold},
+    screening::ScreeningCheck,
+    wallet::Tier,
+};
+
+fn custom() -> Network {
+    "evm-777-tst".parse().unwrap()
+}
+
+fn admit(policy: &mut Policy) {
+    policy.confirmations.insert(custom(), 3);
+}
+
+fn admit_alias(policy: &mut Policy) {
+    policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
+}
+
+fn rename(policy: &mut Policy) {
+    policy.confirmations.remove(&custom());
+    admit_alias(policy);
+}
+
+fn create_wallet() -> Command {
+    let network = custom();
+    Command::CreateWallet {
+        wallet: ETH_WALLET,
+        network,
+        key: TOKEN_KEY,
+        tier: Tier::Hot,
+        user: INITIATOR,
+    }
+}
+
+fn ledger_with_key() -> TestLedger {
+    let mut ledger = TestLedger::initialized();
+    ledger.generate_key(token_plan(), 0x90);
+    ledger
+}
+
+#[test]
+fn a_wallet_needs_an_admitted_network() {
+    let mut ledger = ledger_with_key();
+    ledger.refused(create_wallet(), ErrorCode::PolicyInvalid);
+    enact(&mut ledger, proposal_id(1), admit);
+    ledger.execute(create_wallet()).unwrap();
+}
+
+#[test]
+fn a_chain_id_has_one_name_which_can_change_while_it_has_no_wallet() {
+    let mut ledger = TestLedger::initialized();
+    enact(&mut ledger, proposal_id(1), admit);
+    ledger.refused(propose(&ledger, proposal_id(2), admit_alias), ErrorCode::PolicyInvalid);
+    enact(&mut ledger, proposal_id(2), rename);
+    assert_eq!(active_policy(&ledger).version, 3);
+}
+
+#[test]
+fn a_network_with_a_wallet_stays_admitted() {
+    let mut ledger = ledger_with_key();
+    enact(&mut ledger, proposal_id(1), admit);
+    let proposal = proposal_id(2);
+    ledger.execute(propose(&ledger, proposal, rename)).unwrap();
+    ledger.approve(proposal, &[ANN, CAT]);
+    ledger.execute(create_wallet()).unwrap();
+    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    assert_eq!(active_policy(&ledger).version, 2, "the approved change is void");
+    ledger.refused(propose(&ledger, proposal_id(3), rename), ErrorCode::PolicyInvalid);
+}
+
+#[test]
+fn approvers_see_how_many_observers_cover_a_network() {
+    let mut policy = policy();
+    admit(&mut policy);
+    let fact = |policy: &Policy| policy_facts(policy)["confirmed on evm-777-tst"].clone();
+    let observers = |id, count| {
+        rule(id, Cleared { check: ScreeningCheck::Observers(count), max_age_s: 86_400 })
+    };
+    let mut elsewhere = observers("elsewhere", 3);
+    elsewhere.scope.networks = [Network::ETHEREUM].into();
+    let mut large = observers("large", 3);
+    large.scope.over = Some(Threshold::Value { minor_units: Amount::new(1) });
+    policy.rules.extend([elsewhere, large]);
+    assert_eq!(
+        fact(&policy),
+        "after 3 blocks; CUSTOM network: verify the symbol of chain ID 777; \
+         observers of every deposit: NONE"
+    );
+    policy.rules.push(observers("everywhere", 2));
+    assert!(fact(&policy).ends_with("every deposit: 2"), "{}", fact(&policy));
+}

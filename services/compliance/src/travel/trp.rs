@@ -4,7 +4,7 @@ use super::ivms101;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::hd::coin_type;
-use strongroom_domain::{Amount, Asset, Rounding, policy::Label};
+use strongroom_domain::{Amount, Asset, NetworkClass, Rounding, policy::Label};
 
 /// The protocol's version.
 pub const VERSION: &str = "3.2.1";
@@ -79,13 +79,17 @@ impl TrpMessage {
     }
 }
 
-/// The digital token identifiers (ISO 24165) of tokens, which SLIP-44 doesn't number.
+/// The digital token identifiers (ISO 24165) of assets that their network's coin type doesn't identify.
 pub type Identifiers = BTreeMap<Asset, Label>;
 
-/// Names an asset as the protocol does. `None` for a token without an identifier.
+/// Names an asset as the protocol does. `None` for an asset without an identifier.
 pub(crate) fn asset_json(asset: Asset, identifiers: &Identifiers) -> Option<Value> {
-    if asset.is_native() {
-        return Some(json!({ "slip0044": coin_type(asset.network()) }));
+    let network = asset.network();
+    // All EVM networks derive keys with ether's coin type, which would misname their other assets.
+    let has_coin_type = network.chain_id().is_none()
+        || (network.class() != NetworkClass::Custom && network.symbol() == "ETH");
+    if asset.is_native() && has_coin_type {
+        return Some(json!({ "slip0044": coin_type(network) }));
     }
     identifiers.get(&asset).map(|dti| json!({ "dti": dti }))
 }
@@ -177,6 +181,13 @@ mod tests {
         }
         let amount = Amount::new(50_000_001);
         assert!(is_amount(&amount_json(amount, 8), amount, 8));
+    }
+
+    #[test]
+    fn only_ether_has_the_coin_type_of_ether() {
+        let named = |asset: &str| asset_json(asset.parse().unwrap(), &[].into());
+        assert_eq!(named("arbitrum/eth"), Some(json!({ "slip0044": 60 })));
+        assert_eq!([named("polygon/pol"), named("evm-777-eth/eth")], [None, None]);
     }
 
     #[test]

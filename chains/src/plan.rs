@@ -65,12 +65,12 @@ pub trait Planner: ChainFamily {
     }
 
     /// Returns the current fee for a sweep with this many inputs. `None` on overflow, or if the
-    /// network has no sweeps.
+    /// network has no sweeps. On networks with gas, it is a lower bound of [`Self::simulated_fee`].
     fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &TxParams) -> Option<Amount>;
 
-    /// Estimates the current fee for a token sweep, without querying the token's contract. `None`
-    /// on overflow, or if the network has no tokens.
-    fn token_sweep_fee(&self, _tx_params: &TxParams) -> Option<Amount> {
+    /// Returns the current fee for a token transfer, or any other transfer that uses gas, given the
+    /// `gas` of its [`Estimate`]. `None` on overflow, or if the network has no such transfers.
+    fn simulated_fee(&self, _gas: u64, _tx_params: &TxParams) -> Option<Amount> {
         None
     }
 

@@ -5,10 +5,11 @@ use crate::{
     Bus, ChainNodes, CommandError,
     lookup::active_wallet,
     reasons,
+    transfer::estimate,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{sync::Arc, time::Duration};
-use strongroom_chains::planner;
+use strongroom_chains::{Estimate, planner};
 use strongroom_domain::{
     Amount, Command, ErrorCode, InternalTransferLimits, Network, Reason, Refusal, State, Stream,
     Timestamp, TransferId,
@@ -106,10 +107,17 @@ pub(crate) async fn request_internal_transfer(
     call: TransferId,
 ) -> Result<Next, StepError> {
     let tx_params = nodes.tx_params(network).await?;
-    // An allowance costs no more than a payment of the token.
-    let fee = planner(network)?.token_sweep_fee(&tx_params).unwrap_or(Amount::new(u128::MAX));
     let id = TransferId(bus.new_id());
     let now = bus.now();
+    // A refusal is reported below, and a failing simulation when the transfer is planned.
+    let mut gas = 0;
+    if let Ok(requested) = bus.read(|state| allowance_transfer(state, call, id, now))
+        && let Estimate::Succeeds { gas: used } =
+            estimate(bus, nodes, &TransferRequest::from(&requested)).await?
+    {
+        gas = used;
+    }
+    let fee = planner(network)?.simulated_fee(gas, &tx_params).unwrap_or(Amount::new(u128::MAX));
     let refusal = match bus.read(|state| affordable_transfer(state, call, id, fee, now)) {
         Ok(requested) => match bus.record(Command::RequestInternalTransfer(requested)).await {
             Ok(_) => return Ok(Next::Continue),

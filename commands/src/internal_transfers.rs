@@ -17,6 +17,7 @@ use crate::{
 };
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
 use rejected::Rejected;
+use simulations::Simulations;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
@@ -31,6 +32,7 @@ use strongroom_domain::{
 
 mod choice;
 mod rejected;
+mod simulations;
 #[cfg(test)]
 mod tests;
 mod tiers;
@@ -109,21 +111,38 @@ impl InternalTransfers {
     ) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
         let mut tx_params = None;
-        let command = loop {
-            match self.next(wallet, transfer, scratch, tx_params.as_ref())? {
-                Step::AskPrice(network) => tx_params = Some(self.nodes.tx_params(network).await?),
-                Step::Done => return Ok(Next::Done),
-                Step::Wait(wait) => return Ok(Next::Wait(wait)),
-                Step::Execute(command) => break *command,
+        let mut simulations = Simulations::default();
+        let (command, failure) = loop {
+            let command =
+                match self.next(wallet, transfer, scratch, tx_params.as_ref(), &simulations)? {
+                    Step::AskPrice(network) => {
+                        tx_params = Some(self.nodes.tx_params(network).await?);
+                        continue;
+                    }
+                    Step::Done => return Ok(Next::Done),
+                    Step::Wait(wait) => return Ok(Next::Wait(wait)),
+                    Step::Execute(command) => *command,
+                };
+            if let Command::RequestInternalTransfer(requested) = &command
+                && simulations.begin(requested)
+            {
+                match estimate(&self.bus, &self.nodes, &TransferRequest::from(requested)).await? {
+                    Estimate::Fails { reason } => break (command, Some(reason)),
+                    Estimate::Succeeds { gas } => {
+                        if simulations.record(&requested.intent, gas) {
+                            continue;
+                        }
+                    }
+                }
             }
+            break (command, None);
         };
         if let Command::RequestRefill { .. } = &command {
             scratch.refill = Some(self.bus.now());
         }
-        // A token's contract may reject the internal transfer. The node tells this before anything is requested.
+        // A token's contract rejects the transfer, or the address has less than the ledger shows.
         if let Command::RequestInternalTransfer(requested) = &command
-            && let Estimate::Fails { reason } =
-                estimate(&self.bus, &self.nodes, &TransferRequest::from(requested)).await?
+            && let Some(reason) = failure
         {
             let asset = requested.intent.asset;
             let at = requested.internal.from;
@@ -152,21 +171,26 @@ impl InternalTransfers {
         transfer: TransferId,
         scratch: &InternalTransferScratch,
         tx_params: Option<&TxParams>,
+        simulations: &Simulations,
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
-        let fee = |asset: Asset, key: &ActiveKey, inputs| {
-            let planner = planner(asset.network()).ok()?;
-            let tx_params = tx_params?;
-            if asset.is_native() {
-                planner.sweep_fee(key, inputs, tx_params)
-            } else {
-                planner.token_sweep_fee(tx_params)
-            }
-        };
+        let fee =
+            |asset: Asset, key: &ActiveKey, inputs| simulations.fee(asset, key, inputs, tx_params?);
         let fee: Option<Fee<'_>> = if tx_params.is_some() { Some(&fee) } else { None };
         self.bus.read(|state| {
             let active_wallet = active_wallet(state, wallet)?;
-            step(&StepInput { state, wallet, active_wallet, fee, transfer, now, scratch })
+            let top_up_fee =
+                tx_params.and_then(|params| simulations.top_up_fee(active_wallet.network, params));
+            step(&StepInput {
+                state,
+                wallet,
+                active_wallet,
+                fee,
+                top_up_fee,
+                transfer,
+                now,
+                scratch,
+            })
         })
     }
 }
@@ -179,6 +203,8 @@ struct StepInput<'a> {
     active_wallet: &'a ActiveWallet,
     /// `None` until the network's fees are known.
     fee: Option<Fee<'a>>,
+    /// The fee of a gas top-up, once one has been simulated.
+    top_up_fee: Option<Amount>,
     /// The id of the next move, unless it brings gas.
     transfer: TransferId,
     now: Timestamp,
@@ -274,6 +300,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
             tokens: &tokens,
             limits: &limits,
             fee,
+            top_up_fee: input.top_up_fee,
             busy: &pending.moving,
             rejected,
         };

@@ -76,6 +76,7 @@ func main() {
 	port := flag.Int("port", 8545, "its port")
 	chainID := flag.Uint64("chain-id", 31337, "the chain's id")
 	state := flag.String("state", "state.json", "the database is put beside this file")
+	amsterdam := flag.Bool("amsterdam", false, "activate Amsterdam (EIP-7708, EIP-8037) at genesis")
 	flag.Bool("no-mining", true, "always so")
 	flag.Parse()
 
@@ -90,6 +91,11 @@ func main() {
 	config.DatabaseCache, config.TrieCleanCache, config.TrieDirtyCache, config.SnapshotCache = 16, 16, 16, 16
 	config.Genesis = core.DeveloperGenesisBlock(gasLimit, nil)
 	config.Genesis.Config.ChainID = new(big.Int).SetUint64(*chainID)
+	// The developer chain enables Bogota without Amsterdam, a mix of gas rules that no network has.
+	config.Genesis.Config.BogotaTime = nil
+	if *amsterdam {
+		config.Genesis.Config.AmsterdamTime = new(uint64)
+	}
 	addAccounts(stack, config.Genesis)
 
 	backend := must(eth.New(stack, &config))

@@ -989,6 +989,36 @@ fn a_cancellation_must_return_everything() {
     }
 }
 
+/// On Arbitrum, gas above 21,000 pays for L1 data.
+#[test]
+fn repeated_fee_bumps_add_the_l1_gas_only_once() {
+    let network = Network::ARBITRUM;
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    let mut unsigned = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+    let tx_params = TxParams::new(&ethereum::EthereumTxParams {
+        next_base_fee: 1,
+        priority_fee: 1,
+        gas: 22_000,
+        other_costs: 0,
+    });
+    withdrawal.approve();
+    for _ in 0..3 {
+        withdrawal.record(withdrawal.attempt(unsigned));
+        withdrawal.sign();
+        let stuck = StuckTransfer {
+            attempts: withdrawal.attempts(),
+            returns: None,
+            max_fee: sats(MAX_FEE),
+        };
+        let planner = crate::planner(network).unwrap();
+        unsigned =
+            planner.replace(&withdrawal.wallet_context(), &stuck, &tx_params).unwrap().unsigned;
+        let chain = ethereum::Chain::for_network(network).unwrap();
+        let bump = ethereum::UnsignedTx::parse(chain, unsigned.as_slice()).unwrap();
+        assert_eq!(bump.gas().limit, 27_500);
+    }
+}
+
 /// Bitcoin Cash supports neither RBF nor CPFP: nodes don't replace transactions, and miners
 /// consider only each transaction's own fee.
 #[test]

@@ -31,8 +31,8 @@ pub struct EthereumTxParams {
     pub next_base_fee: u128,
     /// The priority fee per gas needed for prompt inclusion.
     pub priority_fee: u128,
-    /// The gas used by a payment to an account without code: 21,000, or more where gas also covers
-    /// L1 data costs, as on Arbitrum.
+    /// The simulated gas of a cancellation, the cheapest transaction. On Arbitrum, it includes L1
+    /// data costs.
     pub gas: u64,
     /// Costs charged in addition to gas, as on Optimism. No transaction field caps them.
     pub other_costs: u128,
@@ -122,9 +122,15 @@ impl Planner for Ethereum {
             return planned(&cancellation.map_err(PlanError::replacement_failed)?, tx_params);
         }
         let earlier = parse(chain, stuck.payment()?)?;
-        // L1 data costs may have risen since the earlier attempt.
-        let added_gas = plain_gas_limit.saturating_sub(MIN_GAS);
-        let gas = bump(earlier.gas().limit.saturating_add(added_gas))?;
+        // L1 data costs may have risen. The allowance for them is added to the first signed
+        // attempt's limit, because later limits already include it.
+        let first = stuck.attempts.complete.values().find(|signed| signed.returns.is_none());
+        let first_limit = match first {
+            Some(first) => parse(chain, &first.authorized)?.gas().limit,
+            None => MIN_GAS,
+        };
+        let limit = first_limit.saturating_add(plain_gas_limit.saturating_sub(MIN_GAS));
+        let gas = bump(limit.max(earlier.gas().limit))?;
         let payment = UnpricedPayment {
             chain,
             sender: context.sender(),
@@ -164,15 +170,14 @@ impl Planner for Ethereum {
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
-        payment_fee(tx_params.read().ok()?)
+        self.simulated_fee(0, tx_params)
     }
 
-    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+    fn simulated_fee(&self, gas: u64, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: EthereumTxParams = tx_params.read().ok()?;
-        payment_fee(EthereumTxParams {
-            gas: tx_params.gas.saturating_add(TRANSFER_GAS),
-            ..tx_params
-        })
+        let limit = gas_limit(gas.max(tx_params.gas));
+        let fee = u128::from(limit).checked_mul(tx_params.max_fee_per_gas()?)?;
+        fee.checked_add(tx_params.other_costs_reserve()).map(Amount::new)
     }
 }
 
@@ -277,15 +282,6 @@ fn planned(unsigned: &UnsignedTx, tx_params: EthereumTxParams) -> Result<Planned
 fn parse(chain: Chain, attempt: &AttemptAuthorized) -> Result<UnsignedTx, PlanError> {
     UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
 }
-
-/// Returns the maximum fee of a payment to an account without code. `None` on overflow.
-fn payment_fee(tx_params: EthereumTxParams) -> Option<Amount> {
-    let gas = u128::from(gas_limit(tx_params.gas)).checked_mul(tx_params.max_fee_per_gas()?)?;
-    gas.checked_add(tx_params.other_costs_reserve()).map(Amount::new)
-}
-
-/// A gas allowance that covers a transfer of nearly any token. USDT uses 65,000.
-const TRANSFER_GAS: u64 = 100_000;
 
 #[cfg(test)]
 mod tests {

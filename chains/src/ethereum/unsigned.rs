@@ -13,8 +13,8 @@ use super::{
 use crate::{AddressError, TransactionError, family::bad};
 use strongroom_domain::{Address, Amount, Bytes, Intent, Network, Refusal};
 
-/// The gas used by a payment to an account without code (Yellow Paper, appendix G,
-/// `G_transaction`).
+/// The lowest gas limit that we sign (Yellow Paper, appendix G, `G_transaction`). It is no estimate:
+/// under EIP-8037, a payment that creates its recipient needs about ten times as much.
 pub const MIN_GAS: u64 = 21_000;
 
 /// The transaction size limit. Enough for the longest call that a policy can permit.

@@ -106,7 +106,7 @@ impl Planner for Solana {
         Some(cost(2, NATIVE_UNITS, tx_params.unit_price, tx_params.rent, false))
     }
 
-    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+    fn simulated_fee(&self, _: u64, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: SolanaTxParams = tx_params.read().ok()?;
         Some(cost(2, TOKEN_UNITS, tx_params.unit_price, tx_params.rent, true))
     }

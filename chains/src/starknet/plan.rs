@@ -58,14 +58,10 @@ impl Planner for Starknet {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &StarknetTxParams = &tx_params.read()?;
         payer.check_balances(request, false)?;
-        // Add 25%, because the contract's state can change before the payment executes. The
-        // simulation skips signature validation, so `ACCOUNT_GAS` is added for that below.
-        let used = estimate.gas()?;
-        let gas = used.saturating_add(used.div_ceil(4));
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let fee_params = FeeParams {
             tx_params,
-            gas: ACCOUNT_GAS.saturating_add(gas),
+            gas: gas_limit(estimate.gas()?),
             // The ledger numbers payments from 0, but on chain nonce 0 is the account's deployment.
             nonce: ledger_nonce
                 .checked_add(1)
@@ -120,12 +116,22 @@ impl Planner for Starknet {
     /// Includes the cost of deploying the account, because a sweep can be an address's first
     /// payment.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
-        self.token_sweep_fee(tx_params)
+        self.simulated_fee(0, tx_params)
     }
 
-    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
-        cost(&bounds(&tx_params.read().ok()?, ACCOUNT_GAS, OFFER_PERCENT)?, true)
+    fn simulated_fee(&self, gas: u64, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params = tx_params.read().ok()?;
+        let with_deployment = cost(&bounds(&tx_params, ACCOUNT_GAS, OFFER_PERCENT)?, true)?;
+        // Only a deployed account can be simulated.
+        let simulated = cost(&bounds(&tx_params, gas_limit(gas), OFFER_PERCENT)?, false)?;
+        Some(with_deployment.max(simulated))
     }
+}
+
+/// Adds 25% to a simulation's L2 gas, because the contract's state can change before the payment
+/// executes, and [`ACCOUNT_GAS`] for the signature validation that the simulation skips.
+const fn gas_limit(used: u64) -> u64 {
+    ACCOUNT_GAS.saturating_add(used).saturating_add(used.div_ceil(4))
 }
 
 /// Returns the lowest L2 gas price that can replace a transaction at `price`, rounded up.

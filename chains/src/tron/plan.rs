@@ -37,10 +37,6 @@ pub struct TronTxParams {
 /// allow 24 hours, but a payment that is not included can be retried only after it expires.
 const VALID_FOR_MS: u64 = 3_600_000;
 
-/// An upper bound on the energy that nearly any token's `transfer` uses. USDT uses 130,000 if the
-/// recipient has no balance yet.
-const TRANSFER_ENERGY: u64 = 150_000;
-
 impl Planner for Tron {
     fn plan(
         &self,
@@ -107,10 +103,11 @@ impl Planner for Tron {
         Some(Amount::new(NATIVE_COST.into()))
     }
 
-    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+    /// Adds 25%, because the contract's state can change before the transfer executes.
+    fn simulated_fee(&self, energy: u64, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: TronTxParams = tx_params.read().ok()?;
-        let energy = TRANSFER_ENERGY.saturating_mul(tx_params.energy_price);
-        Some(Amount::new(energy.saturating_add(BANDWIDTH_COST).into()))
+        let sun = energy.saturating_add(energy.div_ceil(4)).saturating_mul(tx_params.energy_price);
+        Some(Amount::new(sun.saturating_add(BANDWIDTH_COST).into()))
     }
 }
 

@@ -59,6 +59,8 @@ pub(super) struct Choosing<'a> {
     pub(super) tokens: &'a Tokens,
     pub(super) limits: &'a InternalTransferLimits,
     pub(super) fee: Fee<'a>,
+    /// The fee of a gas top-up, once one has been simulated.
+    pub(super) top_up_fee: Option<Amount>,
     /// The addresses that take part in an internal transfer that is not over.
     pub(super) busy: &'a BTreeSet<AddressPath>,
     /// The tokens that can't leave an address now.
@@ -204,7 +206,7 @@ impl Choosing<'_> {
         own_free: Amount,
     ) -> Choice {
         let native = self.active_wallet.network.native_asset();
-        let Some(top_up_fee) = (self.fee)(native, self.key, 1) else {
+        let Some(top_up_fee) = self.top_up_fee.or_else(|| (self.fee)(native, self.key, 1)) else {
             return Choice::TooExpensive;
         };
         let max_cost = self.max_cost();
@@ -216,8 +218,11 @@ impl Choosing<'_> {
         if max_fee < top_up_fee {
             return Choice::TooExpensive;
         }
-        if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free) {
-            return Choice::Needs(fee, AddressPath::OMNIBUS);
+        if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free)
+            || self.rejected.contains(native, AddressPath::OMNIBUS)
+        {
+            // The top-up reserves its whole limit, so sending only `fee` wouldn't end the wait.
+            return Choice::Needs(max_cost, AddressPath::OMNIBUS);
         }
         let from = AddressPath::OMNIBUS;
         let utxos = Vec::new();
@@ -227,6 +232,9 @@ impl Choosing<'_> {
 
     fn choose_native(&self, from: AddressPath, parts: &[(Option<&OutPoint>, Amount)]) -> Choice {
         let asset = self.active_wallet.network.native_asset();
+        if self.rejected.contains(asset, from) {
+            return Choice::TooLittle;
+        }
         let fee = |inputs| (self.fee)(asset, self.key, inputs);
         choose(from, asset, parts, fee, self.max_cost())
     }

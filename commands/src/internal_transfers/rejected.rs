@@ -6,8 +6,11 @@ use crate::{
     reasons,
     worker::{Next, StateReason, after},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 use strongroom_domain::{AddressPath, Asset, Reason, Timestamp, governance::Role};
+
+/// A native transfer from the omnibus address can fail just because the node lags, and that blocks all top-ups.
+const GAS_RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The rejected moves, by token and address.
 #[derive(Default)]
@@ -21,11 +24,13 @@ struct Rejection {
 
 impl Rejected {
     pub(super) fn add(&mut self, asset: Asset, at: AddressPath, reason: Reason, now: Timestamp) {
-        let rejection = Rejection { reason, until: after(now, RETRY_INTERVAL) };
+        let is_gas = asset.is_native() && at == AddressPath::OMNIBUS;
+        let delay = if is_gas { GAS_RETRY_INTERVAL } else { RETRY_INTERVAL };
+        let rejection = Rejection { reason, until: after(now, delay) };
         self.0.entry(asset).or_default().insert(at, rejection);
     }
 
-    /// Forgets the rejections that are an hour old.
+    /// Prunes the rejections that are due for a retry.
     pub(super) fn prune(&mut self, now: Timestamp) {
         self.0.retain(|_, addresses| {
             addresses.retain(|_, rejection| now < rejection.until);

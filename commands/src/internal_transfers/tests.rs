@@ -117,7 +117,17 @@ fn step_with(state: &State, fee: Option<Fee<'_>>, scratch: &InternalTransferScra
     let active_wallet = active_wallet(state, OLD).unwrap();
     let now = Timestamp::default();
     let transfer = SWEEP;
-    step(&StepInput { state, wallet: OLD, active_wallet, fee, transfer, now, scratch }).unwrap()
+    step(&StepInput {
+        state,
+        wallet: OLD,
+        active_wallet,
+        fee,
+        top_up_fee: None,
+        transfer,
+        now,
+        scratch,
+    })
+    .unwrap()
 }
 
 fn swept(step: Step) -> InternalRequested {
@@ -217,6 +227,7 @@ fn choose_with(
         tokens,
         limits,
         fee,
+        top_up_fee: None,
         busy: &BTreeSet::new(),
         rejected,
     };

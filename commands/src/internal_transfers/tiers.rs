@@ -134,10 +134,11 @@ fn move_excess(
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee =
         if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
-    let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
-    let Some(cost) = cost else { return Ok(too_expensive(from.network, limits)) };
+    if fee(asset, key, utxos.len()).is_none_or(|cost| cost > max_fee) {
+        return Ok(too_expensive(from.network, limits));
+    }
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
-        return Ok(needs_native_asset(from, cost, AddressPath::OMNIBUS));
+        return Ok(needs_native_asset(from, max_fee, AddressPath::OMNIBUS));
     }
     let load = Load { from: AddressPath::OMNIBUS, asset, utxos, amount, max_fee, gas_for: None };
     request_internal_transfer(input, limits, load)

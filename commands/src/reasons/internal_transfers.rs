@@ -59,8 +59,8 @@ strongroom_domain::define_reasons! {
         next "Send that amount to the address, or close the tokens in the policy";
     deposit_address_lacks_gas(address: &str, fee: AssetAmount) =
         "deposit address {address} lacks the {fee} of gas needed to sweep its tokens",
-        next "Wait for lower fees or for the gas top-up that follows the client's next deposit, \
-         or close the tokens in the policy";
+        next "Send that amount to the address, or wait for lower fees or for the gas top-up that \
+              follows the client's next deposit";
     gas_account_low(account: AccountId, available: AssetAmount, budget: AssetAmount) =
         "gas station account {account} has {available}, less than the daily fee budget of \
          {budget}",
@@ -80,9 +80,9 @@ strongroom_domain::define_reasons! {
     wallet_address_underivable() =
         "an address can't be derived from the wallet's key";
     token_transfers_would_fail(count: usize, cause: &Reason) =
-        "internal token transfers would fail ({count} in total); for example, {cause}",
-        next "Contact the token's issuer, who may have paused the token or frozen the address. \
-         Other deposits are still swept";
+        "internal transfers would fail ({count} in total); for example, {cause}",
+        next "For a token, contact its issuer, who may have paused it or frozen the address. \
+         Otherwise check reconciliation for a shortfall. Other deposits are still swept";
     multiple_wallet_problems(cause: Reason, other: Reason) =
         "{cause}; also, {other}";
     max_balance_ineffective(cause: Reason) =

@@ -237,10 +237,7 @@ pub(crate) async fn estimate(
 ) -> Result<Estimate, StepError> {
     let intent = &request.intent;
     let network = request.intent.network();
-    // An internal transfer goes to the address of a key, which has no code.
-    let runs_code =
-        request.internal.is_none() || !intent.asset.is_native() || intent.call.is_some();
-    if !runs_code || !has_contracts(network) || bus.read(|state| lacks_grant(state, intent)) {
+    if !has_contracts(network) || bus.read(|state| lacks_grant(state, intent)) {
         return Ok(Estimate::Succeeds { gas: 0 });
     }
     let node = nodes.node(network).ok_or_else(|| no_node(network))?;

@@ -39,10 +39,10 @@ fn would_be_repeated(
     tx_params: &TxParams,
 ) -> bool {
     let Intent { network, asset, max_fee, .. } = request.intent;
-    let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(tx_params));
+    let Estimate::Succeeds { gas } = *estimate else { return false };
+    let fee = planner(network).ok().and_then(|planner| planner.simulated_fee(gas, tx_params));
     let is_open = tokens.get(asset).is_some_and(|token| !token.closed);
-    let is_rejected = matches!(estimate, Estimate::Fails { .. });
-    is_open && !is_rejected && fee.is_none_or(|fee| fee <= max_fee)
+    is_open && fee.is_none_or(|fee| fee <= max_fee)
 }
 
 /// Builds the transaction of the first attempt, and has the node run it before it is signed.
@@ -232,7 +232,7 @@ impl Transfers {
             {
                 (reasons::gas_funding_blocked(reason), Role::Initiator)
             }
-            // The job `internal_transfers` doesn't simulate internal transfers, so it would ask for the same one again.
+            // The job `internal_transfers` doesn't simulate the built transaction, so it could request the same one again.
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
                 (reasons::internal_transfer_would_fail(reason), Role::Officer)
             }

@@ -22,6 +22,7 @@ pub struct Anvil {
     network: Network,
     process: Option<Process>,
     program: PathBuf,
+    options: &'static [&'static str],
     port: u16,
     directory: ScratchDirectory,
 }
@@ -34,9 +35,19 @@ impl Anvil {
 
     /// Starts anvil with the chain id of this network.
     pub fn start_as(network: Network) -> Self {
+        Self::start_program(network, tool("anvil"), &[])
+    }
+
+    /// Starts geth (`scripts/geth`) with the Amsterdam fork: EIP-7708's transfer logs and EIP-8037's gas costs. Of the
+    /// `anvil_*` methods, it has only `anvil_mine`.
+    pub fn start_amsterdam(network: Network) -> Self {
+        Self::start_program(network, tool("geth-as-anvil"), &["--amsterdam"])
+    }
+
+    fn start_program(network: Network, program: PathBuf, options: &'static [&'static str]) -> Self {
         let directory = ScratchDirectory::temporary();
         let port = free_port();
-        let mut node = Self { network, process: None, program: tool("anvil"), port, directory };
+        let mut node = Self { network, process: None, program, options, port, directory };
         node.restart();
         node
     }
@@ -46,7 +57,7 @@ impl Anvil {
     pub fn shared(&self) -> Self {
         let program = self.program.clone();
         let directory = ScratchDirectory::temporary();
-        Self { network: self.network, process: None, program, port: self.port, directory }
+        Self { process: None, program, directory, ..*self }
     }
 
     pub const fn network(&self) -> Network {
@@ -161,6 +172,7 @@ impl Anvil {
         self.process = None;
         let mut command = Command::new(&self.program);
         command
+            .args(self.options)
             .args(["--host", "127.0.0.1", "--no-mining", "--chain-id"])
             .arg(self.network.reference())
             .arg("--port")

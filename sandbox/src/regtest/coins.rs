@@ -144,7 +144,8 @@ impl Anvil {
     }
 
     fn call_contract(&self, to: Option<&str>, data: &str) -> String {
-        self.call_with(to, data, 2_000_000)
+        // Under EIP-8037, each byte of a new contract costs about 1,500 gas.
+        self.call_with(to, data, if to.is_some() { 2_000_000 } else { 10_000_000 })
     }
 
     fn call_with(&self, to: Option<&str>, data: &str, gas: u64) -> String {

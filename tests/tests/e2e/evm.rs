@@ -3,13 +3,14 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Network,
+    Amount, Asset, Network,
+    key::Protocol,
     policy::{Approvals, MaxFee, Policy},
 };
 use strongroom_domain_testkit::genesis::{quorum, rule};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
-use strongroom_sandbox::regtest::COIN;
+use strongroom_sandbox::regtest::{Anvil, COIN};
 
 use super::tokens::a_token_is_deposited_and_withdrawn;
 
@@ -88,6 +89,33 @@ fn a_custom_network_is_admitted_once_and_pays() {
     policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
     let alias = json!({ "subject": { "policy_change": policy } });
     assert_eq!(strongroom.desk.initiator().post("/proposals", &alias).refused(), "policy_invalid");
+    strongroom.audit_and_stop();
+}
+
+/// Under EIP-8037, the top-up creates an account and the sweep a storage slot, so both cost several
+/// times as much as before.
+#[test]
+#[ignore = "needs geth"]
+fn tokens_are_swept_on_sepolia_with_amsterdam_gas_costs() {
+    let network = Network::ETHEREUM_SEPOLIA;
+    let node = Anvil::start_amsterdam(network);
+    let contract = node.deploy(COIN);
+    let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
+    admit(&strongroom, network);
+    let desk = &strongroom.desk;
+    let token: Asset = "ethereum-sepolia/usdx".parse().unwrap();
+    desk.admit(token, &format!("erc20:{contract}"));
+    let destination = strongroom.allowlisted_address(network);
+    let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let (ether, amount, max_fee) = amounts(network);
+    strongroom.deposit(&custody, ether);
+    desk.keep_up(&custody);
+
+    let client = desk.in_token(&desk.neighbor(&custody), token);
+    strongroom.deposit_token(&client, &contract, 5_000);
+    strongroom.collect(&custody, token);
+    assert_eq!(strongroom.networks.ethereum.token_balance(&contract, &custody.address), 5_000);
+    strongroom.withdraw(&Payment { custody, destination, amount, max_fee });
     strongroom.audit_and_stop();
 }
 

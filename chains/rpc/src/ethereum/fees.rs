@@ -92,7 +92,7 @@ async fn call_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }
 
-/// Estimates the gas of a transfer to an account without code, by simulating a zero-value one.
+/// Estimates the gas of a cancellation, by simulating a zero-value self-send.
 async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
     const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
     match node

@@ -12,6 +12,8 @@ use rustls::ClientConfig;
 use zeroize::Zeroizing;
 
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
+/// Parts of a URL that are at least this long are assumed to be API keys.
+const MIN_KEY_LENGTH: usize = 16;
 
 /// Why a node's URL is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -92,6 +94,14 @@ impl Endpoint {
             Some(port) => format!("{host}:{port}"),
             None => host.to_owned(),
         }
+    }
+
+    /// Removes the URL's API keys from a node's message, because error pages often echo the URL.
+    pub(crate) fn redact(&self, message: &str) -> String {
+        let query = self.url.query().unwrap_or_default().split(['&', '=']);
+        let parts = self.url.path().split('/').chain(query);
+        let keys = parts.filter(|part| part.len() >= MIN_KEY_LENGTH);
+        keys.fold(message.to_owned(), |message, key| message.replace(key, "[redacted]"))
     }
 
     /// Reads the credentials from their file. Returns `None` if the node requires none.

@@ -5,6 +5,9 @@
 //! Before any response is used, the node must pass a [`ChainIdCheck`]. Otherwise a misconfigured
 //! node could get worthless testnet deposits credited as real ones.
 
+mod gzip;
+
+use self::gzip::GzipError;
 use crate::{
     endpoint::{Endpoint, Login},
     error::NodeError,
@@ -14,11 +17,15 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use std::{
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
-    time::Duration,
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::{Duration, SystemTime},
 };
 use strongroom_chains::SignedTx;
 use strongroom_domain::Txid;
+use tokio::time::Instant;
 
 /// The default response size limit. A full Bitcoin block at verbosity 2 is about 20 MB.
 const BODY_LIMIT: usize = 64 * MIB;
@@ -34,6 +41,10 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_factor(4.0)
     .with_jitter()
     .without_max_times();
+/// The longest `Retry-After` that is honored, so that one response can't disable a node for good.
+const MAX_RETRY_AFTER: Duration = Duration::from_mins(5);
+/// A call waits for a `Retry-After` of up to this long. Otherwise it fails, which allows a failover.
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(2);
 /// Messages from nodes are truncated to this many characters.
 const MESSAGE_LIMIT: usize = 300;
 
@@ -86,7 +97,9 @@ pub(crate) struct Transport {
     /// Reset by every outage, because a different node may respond at the same address afterward.
     is_chain_checked: AtomicBool,
     next_id: AtomicU64,
-    /// The maximum response size in bytes.
+    /// The end of the last `Retry-After`. No request is sent before then.
+    paused_until: Mutex<Instant>,
+    /// The maximum response size in bytes, both before and after decompression.
     pub(crate) body_limit: usize,
 }
 
@@ -112,10 +125,16 @@ impl Transport {
                 node: endpoint.name(),
                 reason: format!("no HTTP client: {error}"),
             })?;
-        let is_chain_checked = AtomicBool::new(false);
-        let next_id = AtomicU64::new(1);
-        let body_limit = BODY_LIMIT;
-        Ok(Self { http, endpoint, style, chain_id_checks, is_chain_checked, next_id, body_limit })
+        Ok(Self {
+            http,
+            endpoint,
+            style,
+            chain_id_checks,
+            is_chain_checked: AtomicBool::new(false),
+            next_id: AtomicU64::new(1),
+            paused_until: Mutex::new(Instant::now()),
+            body_limit: BODY_LIMIT,
+        })
     }
 
     /// Calls an idempotent method, retrying while the node is unavailable. If the result may be
@@ -125,8 +144,8 @@ impl Transport {
         method: &str,
         params: Value,
     ) -> Result<T, NodeError> {
-        self.check_chain().await?;
-        self.call(self.endpoint.time_limit, method, &params, MAX_ATTEMPTS).await
+        let raw = self.call_with_retries(method, &params).await?;
+        self.parse_result(method, raw.as_deref())
     }
 
     /// Calls a method without retrying, for calls that must not be repeated after a lost response.
@@ -137,27 +156,28 @@ impl Transport {
         params: Value,
         limit: Option<Duration>,
     ) -> Result<T, NodeError> {
-        self.check_chain().await?;
-        self.call(limit.unwrap_or(self.endpoint.time_limit), method, &params, 1).await
+        self.retry(method, |limit| self.check_chain(limit)).await?;
+        let limit = limit.unwrap_or(self.endpoint.time_limit);
+        let raw = self.recheck_on_outage(self.call_once(method, &params, limit).await)?;
+        self.parse_result(method, raw.as_deref())
     }
 
     /// Runs the chain ID checks, unless they have passed since the last outage.
-    async fn check_chain(&self) -> Result<(), NodeError> {
+    async fn check_chain(&self, limit: Duration) -> Result<(), NodeError> {
         if self.is_chain_checked.load(Ordering::Acquire) {
             return Ok(());
         }
         for ChainIdCheck { method, params, read, expected } in &self.chain_id_checks {
-            let response =
-                match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
-                    // For example, the node hasn't yet synced the block that identifies its
-                    // network.
-                    Err(NodeError::Rejected { message, .. }) => {
-                        let reason =
-                            format!("cannot verify its chain with {method} {params}: {message}");
-                        return Err(self.unavailable(reason));
-                    }
-                    response => response?,
-                };
+            let response = match self.call_once(method, params, limit).await {
+                // For example, the node hasn't yet synced the block that identifies its
+                // network.
+                Err(NodeError::Rejected { message, .. }) => {
+                    let reason =
+                        format!("cannot verify its chain with {method} {params}: {message}");
+                    return Err(self.unavailable(reason));
+                }
+                response => self.parse_result(method, response?.as_deref())?,
+            };
             let actual =
                 read(response).ok_or_else(|| self.malformed(method, "it contains no chain ID"))?;
             self.expect_chain(expected, &actual)?;
@@ -182,34 +202,68 @@ impl Transport {
         response
     }
 
-    async fn call<T: DeserializeOwned>(
+    async fn call_with_retries(
         &self,
-        limit: Duration,
         method: &str,
         params: &Value,
-        attempts: u32,
+    ) -> Result<Option<Box<RawValue>>, NodeError> {
+        // The check is part of each attempt, because a retry follows an outage.
+        let attempt = |limit| async move {
+            self.check_chain(limit).await?;
+            self.call_once(method, params, limit).await
+        };
+        self.retry(method, attempt).await
+    }
+
+    /// Repeats `attempt` while the node is unavailable, and passes it the timeout for a request.
+    async fn retry<T, F: Future<Output = Result<T, NodeError>>>(
+        &self,
+        method: &str,
+        attempt: impl Fn(Duration) -> F,
     ) -> Result<T, NodeError> {
         // Each attempt gets only a share of the timeout, so that a dead connection leaves time for
         // a retry.
-        let share = limit / attempts;
+        let limit = self.endpoint.time_limit;
+        let share = limit / MAX_ATTEMPTS;
         let calling = async {
-            for (attempt, pause) in (1..attempts).zip(BACKOFF.build()) {
-                match self.call_once(method, params, share).await {
-                    Err(error @ NodeError::Unavailable { .. }) => {
-                        tracing::debug!(%error, method, attempt, "retrying the node request");
+            for (number, backoff) in (1..MAX_ATTEMPTS).zip(BACKOFF.build()) {
+                match self.recheck_on_outage(attempt(share).await) {
+                    Err(error) if error.is_unavailable() && self.pause() <= MAX_RETRY_WAIT => {
+                        tracing::debug!(%error, method, number, "retrying the node request");
                     }
                     response => return response,
                 }
-                tokio::time::sleep(pause).await;
+                tokio::time::sleep(backoff.max(self.pause())).await;
             }
-            self.call_once(method, params, share).await
+            attempt(share).await
         };
         let too_slow =
             |_| Err(self.unavailable(format!("no response to {method} within {limit:?}")));
-        let raw = self.recheck_on_outage(
-            tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow),
-        )?;
-        let text = raw.as_deref().map_or("null", RawValue::get);
+        // Boxed, so that the futures of all callers stay small.
+        let response = tokio::time::timeout(limit, Box::pin(calling)).await;
+        self.recheck_on_outage(response.unwrap_or_else(too_slow))
+    }
+
+    /// Returns what is left of the last `Retry-After`.
+    fn pause(&self) -> Duration {
+        let until = self.paused_until.lock().unwrap_or_else(PoisonError::into_inner);
+        until.saturating_duration_since(Instant::now())
+    }
+
+    fn honor_retry_after(&self, response: &reqwest::Response) {
+        let header = response.headers().get("retry-after").and_then(|value| value.to_str().ok());
+        if let Some(delay) = header.and_then(|value| parse_retry_after(value, SystemTime::now())) {
+            let mut until = self.paused_until.lock().unwrap_or_else(PoisonError::into_inner);
+            *until = (*until).max(Instant::now() + delay);
+        }
+    }
+
+    fn parse_result<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        raw: Option<&RawValue>,
+    ) -> Result<T, NodeError> {
+        let text = raw.map_or("null", RawValue::get);
         serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
     }
 
@@ -221,7 +275,7 @@ impl Transport {
         kind: &'static str,
         bytes: Vec<u8>,
     ) -> Result<(u16, Vec<u8>), NodeError> {
-        self.check_chain().await?;
+        self.retry(method, |limit| self.check_chain(limit)).await?;
         let request = self.http.post(self.path(method)).header("content-type", kind).body(bytes);
         self.recheck_on_outage(
             self.exchange(method, request.timeout(self.endpoint.time_limit)).await,
@@ -272,6 +326,10 @@ impl Transport {
         method: &str,
         mut request: reqwest::RequestBuilder,
     ) -> Result<(u16, Vec<u8>), NodeError> {
+        if !self.pause().is_zero() {
+            return Err(self.unavailable("it has requested a pause with Retry-After"));
+        }
+        request = request.header("accept-encoding", "gzip");
         let login =
             self.endpoint.login().await.map_err(|error| self.unavailable(error.to_string()))?;
         if let Some(Login { user, password }) = login {
@@ -289,30 +347,47 @@ impl Transport {
                 return Err(self.unavailable(format!("it refuses our credentials (HTTP {status})")));
             }
             429 | 502 | 503 | 504 => {
+                self.honor_retry_after(&response);
                 // Our own services explain the status in a plain-text body.
                 let is_text = response.headers().get("content-type");
-                let is_text =
-                    is_text.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
+                let is_text = is_text
+                    .is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"))
+                    && !is_gzip(&response);
                 let explanation =
                     if is_text { response.chunk().await.ok().flatten() } else { None };
                 let explanation =
                     explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
-                let explanation = shorten(&explanation.unwrap_or_default());
+                let explanation = self.sanitize(&explanation.unwrap_or_default());
                 return Err(
                     self.unavailable(format!("it responds with HTTP {status}{explanation}"))
                 );
             }
             _ => {}
         }
+        Ok((status, self.read_body(method, response).await?))
+    }
+
+    async fn read_body(
+        &self,
+        method: &str,
+        mut response: reqwest::Response,
+    ) -> Result<Vec<u8>, NodeError> {
+        let too_large =
+            || self.malformed(method, &format!("it is larger than {} MiB", self.body_limit / MIB));
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.no_connection(error))? {
             if body.len().saturating_add(chunk.len()) > self.body_limit {
-                let reason = format!("it is larger than {} MiB", self.body_limit / MIB);
-                return Err(self.malformed(method, &reason));
+                return Err(too_large());
             }
             body.extend_from_slice(&chunk);
         }
-        Ok((status, body))
+        if !is_gzip(&response) {
+            return Ok(body);
+        }
+        gzip::decompress(&body, self.body_limit).map_err(|error| match error {
+            GzipError::TooLarge => too_large(),
+            GzipError::Corrupt => self.malformed(method, "its gzip encoding is corrupt"),
+        })
     }
 
     /// Parses a JSON-RPC response. The body takes precedence over the HTTP status, because Bitcoin
@@ -336,7 +411,7 @@ impl Transport {
         };
         if let Some(fault) = reply.error {
             return Err(match fault.code {
-                IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(shorten(&fault.message)),
+                IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(self.sanitize(&fault.message)),
                 code => self.rejected(method, code, &fault.message),
             });
         }
@@ -378,14 +453,36 @@ impl Transport {
         NodeError::Malformed {
             node,
             method: method.to_owned(),
-            reason: shorten(&reason.to_string()),
+            reason: self.sanitize(&reason.to_string()),
         }
     }
 
     pub(crate) fn rejected(&self, method: &str, code: i64, message: &str) -> NodeError {
         let node = self.endpoint.name();
-        NodeError::Rejected { node, method: method.to_owned(), code, message: shorten(message) }
+        NodeError::Rejected {
+            node,
+            method: method.to_owned(),
+            code,
+            message: self.sanitize(message),
+        }
     }
+
+    /// Makes a node's message safe to log and show.
+    fn sanitize(&self, message: &str) -> String {
+        shorten(&self.endpoint.redact(message))
+    }
+}
+
+fn is_gzip(response: &reqwest::Response) -> bool {
+    let encoding = response.headers().get("content-encoding");
+    encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"))
+}
+
+/// Parses a number of seconds or a date (RFC 9110, section 10.2.3), up to [`MAX_RETRY_AFTER`].
+fn parse_retry_after(value: &str, now: SystemTime) -> Option<Duration> {
+    let until_date = || httpdate::parse_http_date(value).ok()?.duration_since(now).ok();
+    let delay = value.parse().ok().map(Duration::from_secs).or_else(until_date)?;
+    Some(delay.min(MAX_RETRY_AFTER))
 }
 
 /// Truncates an untrusted message from a node to [`MESSAGE_LIMIT`] characters.

@@ -3,34 +3,40 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{BODY_LIMIT, RpcStyle, Transport};
+use super::{BODY_LIMIT, ChainIdCheck, RpcStyle, Transport, gzip, parse_retry_after};
 use crate::{Credentials, Endpoint, NodeError};
+
+const API_KEY: &str = "0123456789abcdef";
 
 /// Starts a server that responds to every request with the same bytes and closes the connection, or
 /// hangs if `response` is `None`. Returns a transport connected to it, and a counter of the
 /// requests received.
 async fn serve(response: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize>) {
-    let response = response.into();
+    serve_in_turn(response.into().into_iter().map(String::into_bytes).collect()).await
+}
+
+/// Like [`serve`], with one response for each request. The last one is repeated.
+async fn serve_in_turn(responses: Vec<Vec<u8>>) -> (Transport, Arc<AtomicUsize>) {
     // In milliseconds. Only the test that expects a timeout gets a short one.
-    let limit = if response.is_some() { 60_000 } else { 300 };
+    let limit = if responses.is_empty() { 300 } else { 60_000 };
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+    let url = format!("http://{}/{API_KEY}", listener.local_addr().unwrap());
     let request_count = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&request_count);
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
             read_request(&mut stream).await;
-            counter.fetch_add(1, Ordering::SeqCst);
-            match &response {
+            let number = counter.fetch_add(1, Ordering::SeqCst);
+            match responses.get(number).or(responses.last()) {
                 // The client may close the connection early.
-                Some(response) => drop(stream.write_all(response.as_bytes()).await),
+                Some(response) => drop(stream.write_all(response).await),
                 None => std::future::pending().await,
             }
         }
@@ -151,4 +157,84 @@ async fn reading_stops_at_the_size_limit() {
     let error = call(&transport, Retry::Never).await.unwrap_err();
     let NodeError::Malformed { reason, .. } = error else { panic!("{error:?}") };
     assert!(reason.contains("64 MiB"), "{reason}");
+}
+
+#[tokio::test]
+async fn a_retry_after_an_outage_checks_the_chain_again() {
+    let responses = [
+        http("200 OK", r#"{"id":1,"result":"mainnet"}"#),
+        http("502 Bad Gateway", ""),
+        http("200 OK", r#"{"id":3,"result":"testnet"}"#),
+    ];
+    let (mut transport, _) = serve_in_turn(responses.map(String::into_bytes).into()).await;
+    transport.chain_id_checks.push(ChainIdCheck {
+        method: "chain",
+        params: json!([]),
+        read: |response| response.as_str().map(str::to_owned),
+        expected: "mainnet".to_owned(),
+    });
+    let response = call(&transport, Retry::Idempotent).await;
+    assert!(matches!(response, Err(NodeError::WrongChain { .. })), "{response:?}");
+}
+
+#[tokio::test]
+async fn a_node_gets_no_request_during_retry_after() {
+    let (transport, request_count) = serve(http("429 Busy\r\nRetry-After: 300", "")).await;
+    for retry in [Retry::Idempotent, Retry::Never, Retry::Idempotent] {
+        assert!(call(&transport, retry).await.unwrap_err().is_unavailable());
+    }
+    assert_eq!(request_count.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn a_call_outlasts_a_short_retry_after() {
+    let responses =
+        [http("429 Busy\r\nRetry-After: 1", ""), http("200 OK", r#"{"id":2,"result":7}"#)];
+    let (transport, _) = serve_in_turn(responses.map(String::into_bytes).into()).await;
+    assert_eq!(call(&transport, Retry::Idempotent).await, Ok(json!(7)));
+}
+
+#[test]
+fn retry_after_is_seconds_or_a_date_and_is_capped() {
+    for (value, seconds) in [
+        ("30", Some(30)),
+        ("86400", Some(300)),
+        ("Thu, 01 Jan 1970 00:01:00 GMT", Some(60)),
+        ("-1", None),
+    ] {
+        let delay = parse_retry_after(value, SystemTime::UNIX_EPOCH);
+        assert_eq!(delay, seconds.map(Duration::from_secs), "{value}");
+    }
+}
+
+#[tokio::test]
+async fn an_echoed_api_key_is_redacted() {
+    let error = json!({ "id": 1, "error": { "code": 1, "message": format!("bad /{API_KEY}") } });
+    for status in ["200 OK", "503 Busy\r\nContent-Type: text/plain"] {
+        let (transport, _) = serve(http(status, &error.to_string())).await;
+        let error = call(&transport, Retry::Never).await.unwrap_err().to_string();
+        assert!(error.contains("bad /[redacted]"), "{error}");
+    }
+}
+
+/// A response whose result is 1,000 times `x`, compressed by Python's `gzip`, with a file name.
+const GZIPPED: &str = "1f8b08080000000002ff6100ab56ca4c51b232d4512a4a2d2ecd2951b252aa1805a360140c7ba0540b002ffbbffdfc030000";
+
+#[tokio::test]
+async fn the_size_limit_applies_after_decompression() {
+    let head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Encoding: gzip\r\n\r\n";
+    let response = [head.to_vec(), hex::decode(GZIPPED).unwrap()].concat();
+    let (mut transport, _) = serve_in_turn(vec![response]).await;
+    assert_eq!(call(&transport, Retry::Never).await, Ok(json!("x".repeat(1_000))));
+    transport.body_limit = 1_000;
+    let error = call(&transport, Retry::Never).await.unwrap_err();
+    assert!(error.to_string().contains("larger than"), "{error}");
+}
+
+#[test]
+fn truncated_gzip_is_rejected() {
+    let body = hex::decode(GZIPPED).unwrap();
+    for length in 0..body.len() {
+        assert!(gzip::decompress(&body[..length], BODY_LIMIT).is_err(), "{length}");
+    }
 }

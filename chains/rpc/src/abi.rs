@@ -36,6 +36,15 @@ sol! {
         function balanceOf(address owner, uint256 id) returns (uint256);
     }
 
+    /// Multicall3, which runs many calls in one.
+    interface IMulticall3 {
+        struct Call { address target; bytes data; }
+        struct Outcome { bool success; bytes data; }
+
+        function tryAggregate(bool require_success, Call[] calls) returns (Outcome[]);
+        function getEthBalance(address owner) returns (uint256);
+    }
+
     /// Getters that identify a rebasing token, whose balances are shares of a pool. No standard covers them.
     interface IRebasing {
         /// stETH and stUSDT.

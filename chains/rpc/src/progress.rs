@@ -1,9 +1,17 @@
-//! Tracks the progress of a balance scan that the client drives itself, one call per address or
-//! UTXO, so that the reconciliation job can poll it.
+//! Runs the requests of a balance scan concurrently, and tracks its progress so that the
+//! reconciliation job can poll it.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use crate::{NodeError, port::NodeFuture};
+use futures::{StreamExt as _, stream::FuturesOrdered};
+use std::{
+    sync::atomic::{AtomicU8, Ordering},
+    time::Duration,
+};
 
-use crate::port::NodeFuture;
+/// The default number of a scan's requests in flight.
+pub(crate) const PARALLEL_READS: usize = 32;
+/// The pause before a scan continues more slowly. Most providers count requests per second.
+const SLOWDOWN_PAUSE: Duration = Duration::from_secs(1);
 
 /// The value behind [`ChainNode::balances_progress`](crate::ChainNode::balances_progress).
 #[derive(Debug, Default)]
@@ -12,7 +20,45 @@ pub(crate) struct ScanProgress {
 }
 
 impl ScanProgress {
-    pub(crate) fn set(&self, done: usize, total: usize) {
+    /// Calls `read` for each item, up to `parallel` at a time, and returns the items in order with
+    /// their results.
+    ///
+    /// A rate limit looks like an outage. So when the node is unavailable, the scan resumes with a
+    /// quarter of the concurrency, and fails only once a lone request does.
+    pub(crate) async fn read_all<'a, Item, Output, Read>(
+        &self,
+        items: &'a [Item],
+        parallel: usize,
+        read: impl Fn(&'a Item) -> Read,
+    ) -> Result<Vec<(&'a Item, Output)>, NodeError>
+    where
+        Read: Future<Output = Result<Output, NodeError>>,
+    {
+        let mut parallel = parallel.min(items.len());
+        let mut outputs = Vec::with_capacity(items.len());
+        let mut in_flight = FuturesOrdered::new();
+        loop {
+            while in_flight.len() < parallel
+                && let Some(item) = items.get(outputs.len().saturating_add(in_flight.len()))
+            {
+                in_flight.push_back(read(item));
+            }
+            match in_flight.next().await {
+                None => return Ok(items.iter().zip(outputs).collect()),
+                Some(Ok(output)) => outputs.push(output),
+                Some(Err(error)) if error.is_unavailable() && parallel > 1 => {
+                    in_flight = FuturesOrdered::new();
+                    parallel = parallel.div_ceil(4);
+                    tracing::debug!(%error, parallel, "slowing down a balance scan");
+                    tokio::time::sleep(SLOWDOWN_PAUSE).await;
+                }
+                Some(Err(error)) => return Err(error),
+            }
+            self.set(outputs.len(), items.len());
+        }
+    }
+
+    fn set(&self, done: usize, total: usize) {
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or_default();
         self.percent.store(u8::try_from(percent).unwrap_or(100), Ordering::Relaxed);
     }

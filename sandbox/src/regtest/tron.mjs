@@ -204,6 +204,8 @@ const api = {
   'wallet/getchainparameters': () => ({ chainParameter: [{ key: 'getAllowMultiSign' }, { key: 'getEnergyFee', value: Number(ENERGY_PRICE) }] }),
   'wallet/getcontract': ({ value }) => (contracts.has(lower(value)) ? { contract_address: value } : {}),
   'wallet/broadcasthex': ({ transaction }) => broadcast(Buffer.from(transaction, 'hex')),
+  // Like `getaccount`, it reads the newest state, because this stand-in keeps no other.
+  'walletsolidity/triggerconstantcontract': (call) => api['wallet/triggerconstantcontract'](call),
   'wallet/triggerconstantcontract': ({ owner_address, contract_address, function_selector, parameter }) => attempt(async () => {
     const selector = TronWeb.sha3(function_selector, false).slice(0, 8);
     const { execResult: done } = await run(lower(owner_address), lower(contract_address), selector + parameter);

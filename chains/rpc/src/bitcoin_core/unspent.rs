@@ -17,6 +17,8 @@ use strongroom_domain::{
 
 const SCAN: &str = "scantxoutset";
 const LOOK_UP: &str = "gettxout";
+/// btcd serves 10 clients by default (`rpcmaxclients`), and other jobs need some of them.
+const PARALLEL_LOOK_UPS: usize = 4;
 /// Scanning Bitcoin's UTXO set takes hours on a slow disk.
 const SCAN_TIME_LIMIT: Duration = Duration::from_hours(6);
 
@@ -115,14 +117,12 @@ pub(super) async fn look_up(
     }
     let at = node.tip().await?;
     let mut held = Vec::with_capacity(outpoints.len());
-    for (number, outpoint) in outpoints.iter().enumerate() {
-        node.progress.set(number, outpoints.len());
+    let fetch = |outpoint: &OutPoint| {
         let request = json!([outpoint.txid, outpoint.vout, false]);
-        let Some(output) = node.rpc.request::<Option<UnspentOutput>>(LOOK_UP, request).await?
-        else {
-            continue;
-        };
-        let UnspentOutput { confirmations, value, script } = output;
+        node.rpc.request::<Option<UnspentOutput>>(LOOK_UP, request)
+    };
+    for (outpoint, output) in node.progress.read_all(outpoints, PARALLEL_LOOK_UPS, fetch).await? {
+        let Some(UnspentOutput { confirmations, value, script }) = output else { continue };
         let read = utxo(node, outpoint.clone(), &value, &script.hex, confirmations);
         held.extend(read.map_err(|reason| node.rpc.malformed(LOOK_UP, &reason))?);
     }

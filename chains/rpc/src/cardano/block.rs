@@ -9,6 +9,7 @@ use crate::{
     NodeError, ScanScope,
     hash::Hash,
     port::{IncomingPayment, IsOurs, OnChainBalance, OnChainBalances, ScannedBlock},
+    progress::PARALLEL_READS,
 };
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -213,41 +214,43 @@ impl CardanoNode {
         scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
+        let read = |address| self.unspent_at(address);
+        let by_address = self.progress.read_all(addresses, PARALLEL_READS, read).await?;
+        let blocks: BTreeSet<_> = by_address
+            .iter()
+            .flat_map(|(_, utxos)| utxos)
+            .map(|utxo| utxo.block.0.clone())
+            .collect();
+        let blocks: Vec<_> = blocks.into_iter().collect();
+        let read = |block| self.height_of(block);
+        let heights = self.progress.read_all(&blocks, PARALLEL_READS, read).await?;
+        let heights: BTreeMap<_, _> = heights.into_iter().collect();
+        let (at, _) = self.last_block().await?;
         let mut held = Vec::new();
-        let mut heights = BTreeMap::new();
-        for (number, address) in addresses.iter().enumerate() {
-            self.progress.set(number, addresses.len());
-            // The API returns 404 for an address that was never paid.
-            let unspent = absent(self.list(&format!("addresses/{address}/utxos")).await)?;
-            let unspent: Vec<Unspent> = unspent.unwrap_or_default();
-            for unspent in unspent {
-                let Ok(sums) = unspent.output.sums(self.network, tokens) else { continue };
-                let Hash(block) = unspent.block;
-                let height = if let Some(height) = heights.get(&block) {
-                    *height
-                } else {
-                    let response: Option<BlockResponse> =
-                        self.find(&format!("blocks/{block}")).await?;
-                    let height = response.and_then(|response| response.height).unwrap_or_default();
-                    heights.insert(block, height);
-                    height
-                };
-                let Hash(txid) = unspent.tx_hash;
-                let outpoint = OutPoint { txid, vout: unspent.output.index };
+        for (address, utxos) in by_address {
+            for Unspent { tx_hash: Hash(txid), block: Hash(block), output } in utxos {
+                let Ok(sums) = output.sums(self.network, tokens) else { continue };
+                let height = heights.get(&block).copied().unwrap_or_default();
+                let confirmations = at.height.saturating_add(1).saturating_sub(height);
+                let outpoint = OutPoint { txid, vout: output.index };
                 held.extend(sums.into_iter().map(|(asset, amount)| {
                     let address = address.clone();
                     let outpoint = Some(outpoint.clone());
-                    // Confirmations are filled in below, once the tip is known.
-                    (height, OnChainBalance { address, asset, amount, outpoint, confirmations: 0 })
+                    OnChainBalance { address, asset, amount, outpoint, confirmations }
                 }));
             }
         }
-        let (at, _) = self.last_block().await?;
-        let held = held.into_iter().map(|(height, held): (u64, OnChainBalance)| {
-            let confirmations = at.height.saturating_add(1).saturating_sub(height);
-            OnChainBalance { confirmations, ..held }
-        });
-        Ok(Some(OnChainBalances { held: held.collect(), ..OnChainBalances::at(at) }))
+        Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
+    }
+
+    async fn unspent_at(&self, address: &Address) -> Result<Vec<Unspent>, NodeError> {
+        // The API returns 404 for an address that was never paid.
+        Ok(absent(self.list(&format!("addresses/{address}/utxos")).await)?.unwrap_or_default())
+    }
+
+    async fn height_of(&self, block: &BlockHash) -> Result<u64, NodeError> {
+        let response: Option<BlockResponse> = self.find(&format!("blocks/{block}")).await?;
+        Ok(response.and_then(|response| response.height).unwrap_or_default())
     }
 }
 

@@ -5,6 +5,7 @@
 //! contracts log. It detects internal transactions (the native asset sent by a contract) only when
 //! the receiving address made a contract call in the same block.
 
+mod balances;
 mod block;
 mod call;
 mod fees;
@@ -230,37 +231,6 @@ impl EthereumNode {
             };
         let outcomes = outcomes.unwrap_or_default().into_iter();
         Ok(outcomes.map(|outcome| (outcome.id().clone(), outcome)).collect())
-    }
-
-    /// Reads all balances in `scope` as of its height. Fails if a reorg replaces that block
-    /// meanwhile.
-    async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<OnChainBalances>, NodeError> {
-        let ScanScope { addresses, tokens, items, height } = scope;
-        let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
-        let hash = self.block_hash(height).await?.ok_or_else(chain_changed)?;
-        let network = self.chain.network;
-        let fungible: Vec<_> =
-            tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
-        let mut on_chain_balances = OnChainBalances::at(BlockRef { height, hash });
-        for (number, address) in addresses.iter().enumerate() {
-            self.progress.set(number, addresses.len());
-            let native = Amount::new(self.balance(address, height).await?);
-            on_chain_balances.add(address, network.native_asset(), Some(native));
-            for (asset, token) in &fungible {
-                let balance = token::balance(self, token, None, address, height).await?;
-                on_chain_balances.add(address, *asset, balance);
-            }
-            for item in items.get(address).into_iter().flatten() {
-                let Some(token) = tokens.get(*item) else { continue };
-                let balance = token::balance(self, token, item.item(), address, height).await?;
-                on_chain_balances.add(address, *item, balance);
-            }
-        }
-        // Balances are read by height, so a reorg in between would mix two blocks.
-        if self.block_hash(height).await?.ok_or_else(chain_changed)? != on_chain_balances.at.hash {
-            return Err(chain_changed());
-        }
-        Ok(Some(on_chain_balances))
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
     NodeError,
     abi::{IERC20, IERC721, IERC1155, IRebasing, parse_topics},
     collector::PaymentCollector,
-    error::ResponseError,
+    error::{ResponseError, absent_if},
     hash::Hash,
     moved::{REBASING_TOKEN, has_moved, units},
 };
@@ -226,16 +226,21 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-    let response: String =
-        match node.rpc.request("eth_call", json!([call, U64::from(height)])).await {
-            Err(NodeError::Rejected { .. }) => {
-                // The error is a revert only if the node still has the state at this height.
-                // Otherwise this call fails too.
-                node.balance(account, height).await?;
-                String::new()
-            }
-            response => response?,
-        };
+    let request = || node.rpc.request::<String>("eth_call", json!([call, U64::from(height)]));
+    let response = match request().await {
+        Err(NodeError::Rejected { code, message, .. })
+            if payment::is_call_error(code, &message) =>
+        {
+            String::new()
+        }
+        Err(NodeError::Rejected { .. }) => {
+            // An unrecognized error is the contract's only if the node still has the state at this
+            // height, and if it persists.
+            node.balance(account, height).await?;
+            absent_if(request().await, |_, _| true)?.unwrap_or_default()
+        }
+        response => response?,
+    };
     let digits = response.trim_start_matches("0x");
     Ok(match moved {
         // `ownerOf` also reverts if the item has no owner.

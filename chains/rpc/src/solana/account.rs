@@ -10,6 +10,7 @@ use crate::{
     NodeError, ScanScope,
     collector::PaymentCollector,
     port::{OnChainBalance, OnChainBalances},
+    progress::PARALLEL_READS,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
@@ -21,6 +22,9 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 
+const STALE_READ_ATTEMPTS: usize = 4;
+/// About one slot.
+const STALE_READ_PAUSE: std::time::Duration = std::time::Duration::from_millis(400);
 /// The maximum number of accounts in one `getMultipleAccounts` call.
 const MAX_ACCOUNTS: usize = 100;
 
@@ -154,6 +158,23 @@ impl SolanaNode {
         Ok((result.context.slot, accounts.collect::<Result<_, _>>()?))
     }
 
+    /// Reads accounts as of `min_slot` or later. Behind a load balancer, a lagging node may respond
+    /// with a balance from before a sweep, which would look like a surplus.
+    async fn accounts_since(
+        &self,
+        min_slot: u64,
+        addresses: &[Address],
+    ) -> Result<(u64, Vec<Option<Account>>), NodeError> {
+        for _ in 0..STALE_READ_ATTEMPTS {
+            let (slot, accounts) = self.accounts(addresses).await?;
+            if slot >= min_slot {
+                return Ok((slot, accounts));
+            }
+            tokio::time::sleep(STALE_READ_PAUSE).await;
+        }
+        Err(self.rpc.unavailable("its balances lag behind its newest block"))
+    }
+
     async fn account(&self, address: &Address) -> Result<Option<Account>, NodeError> {
         let (_, accounts) = self.accounts(std::slice::from_ref(address)).await?;
         Ok(accounts.into_iter().next().flatten())
@@ -250,15 +271,37 @@ impl SolanaNode {
         scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
-        let wanted: Vec<_> =
-            addresses.iter().flat_map(|owner| self.asset_accounts(owner, tokens)).collect();
-        let mut height = self.last_slot().await?;
+        let min_slot = self.last_slot().await?.max(scope.height);
+        let mut height = min_slot;
+        let accounts_per_owner = tokens.on(self.network).count().saturating_add(1);
+        let owners_per_request = MAX_ACCOUNTS.checked_div(accounts_per_owner).unwrap_or(0).max(1);
+        let batches: Vec<_> = addresses.chunks(owners_per_request).collect();
+        let read = |&owners| self.balances_of(owners, tokens, min_slot);
         let mut held = Vec::new();
-        for (number, part) in wanted.chunks(MAX_ACCOUNTS).enumerate() {
-            self.progress.set(number.saturating_mul(MAX_ACCOUNTS), wanted.len());
+        for (_, (slot, balances)) in self.progress.read_all(&batches, PARALLEL_READS, read).await? {
+            height = height.max(slot);
+            held.extend(balances);
+        }
+        let missing_block = || self.rpc.unavailable("it lacks the block of these balances");
+        let hash = self.hash_at(height).await?.ok_or_else(missing_block)?;
+        Ok(Some(OnChainBalances { held, ..OnChainBalances::at(BlockRef { height, hash }) }))
+    }
+
+    /// Returns the balances of a few addresses, and the newest slot as of which any was read.
+    async fn balances_of(
+        &self,
+        owners: &[Address],
+        tokens: &Tokens,
+        min_slot: u64,
+    ) -> Result<(u64, Vec<OnChainBalance>), NodeError> {
+        let wanted: Vec<_> =
+            owners.iter().flat_map(|owner| self.asset_accounts(owner, tokens)).collect();
+        let mut newest_slot = 0;
+        let mut held = Vec::new();
+        for part in wanted.chunks(MAX_ACCOUNTS) {
             let asset_accounts: Vec<_> = part.iter().map(|(_, _, place)| place.clone()).collect();
-            let (slot, accounts) = self.accounts(&asset_accounts).await?;
-            height = slot;
+            let (slot, accounts) = self.accounts_since(min_slot, &asset_accounts).await?;
+            newest_slot = slot.max(newest_slot);
             for ((address, asset, _), account) in part.iter().zip(accounts) {
                 let amount = account.and_then(|account| {
                     let native = Amount::new(account.lamports.into());
@@ -267,9 +310,7 @@ impl SolanaNode {
                 held.push(OnChainBalance::balance(address, *asset, amount.unwrap_or_default()));
             }
         }
-        let missing_block = || self.rpc.unavailable("it lacks the block of these balances");
-        let hash = self.hash_at(height).await?.ok_or_else(missing_block)?;
-        Ok(Some(OnChainBalances { held, ..OnChainBalances::at(BlockRef { height, hash }) }))
+        Ok((newest_slot, held))
     }
 
     /// Returns `(owner, asset, account address)` for the accounts that hold an owner's SOL and each

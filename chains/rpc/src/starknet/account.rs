@@ -4,7 +4,7 @@
 //! 1 on chain, but nonce 0 in the event log.
 
 use super::{CONTRACT_NOT_FOUND, StarknetNode, at, felt::Felt};
-use crate::{NodeError, ScanScope, port::OnChainBalances};
+use crate::{NodeError, ScanScope, port::OnChainBalances, progress::PARALLEL_READS};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
@@ -111,10 +111,11 @@ impl StarknetNode {
         let assets = assets.filter_map(|asset| Some((asset, contract(asset, tokens)?)));
         let assets: Vec<_> = assets.collect();
         let mut on_chain_balances = OnChainBalances::at(BlockRef { height, hash });
-        for (number, address) in addresses.iter().enumerate() {
-            self.progress.set(number, addresses.len());
-            for (asset, token) in &assets {
-                let balance = self.balance(&self.word(address)?, token, height).await?;
+        for (asset, token) in &assets {
+            let read = |address| self.balance(address, token, height);
+            for (address, balance) in
+                self.progress.read_all(addresses, PARALLEL_READS, read).await?
+            {
                 on_chain_balances.add(address, *asset, balance);
             }
         }
@@ -130,7 +131,7 @@ impl StarknetNode {
     /// malformed data.
     async fn balance(
         &self,
-        owner: &Word,
+        owner: &Address,
         token: &Word,
         height: u64,
     ) -> Result<Option<Amount>, NodeError> {
@@ -139,7 +140,7 @@ impl StarknetNode {
             let call = json!({
                 "contract_address": felt(token),
                 "entry_point_selector": felt(&keccak(function.as_bytes())),
-                "calldata": [felt(owner)],
+                "calldata": [felt(&self.word(owner)?)],
             });
             let request = json!({ "request": call, "block_id": at(height) });
             let response: Option<Vec<Felt>> = match self

@@ -8,6 +8,7 @@ use crate::{
     abi::{IERC20, IRebasing},
     moved::{REBASING_TOKEN, units},
     port::OnChainBalances,
+    progress::PARALLEL_READS,
 };
 use alloy_primitives::{Address as EvmAddress, U256};
 use alloy_sol_types::SolCall;
@@ -17,10 +18,12 @@ use strongroom_chains::{
     Estimate, Payment,
     tron::{contract, parse},
 };
-use strongroom_domain::{Address, Amount, Tokens};
+use strongroom_domain::{Address, Amount, Asset, Tokens};
 
 /// Executes a contract call without broadcasting a transaction.
 const SIMULATE: &str = "wallet/triggerconstantcontract";
+/// Like [`SIMULATE`], on the state of the last solidified block instead of the head.
+const SIMULATE_SOLIDIFIED: &str = "walletsolidity/triggerconstantcontract";
 
 /// The result of a simulated call. Nodes omit fields whose value is 0.
 #[derive(Deserialize)]
@@ -62,6 +65,7 @@ impl TronNode {
 
     async fn simulate<Call: SolCall>(
         &self,
+        method: &str,
         from: &Address,
         token: &Address,
         call: Call,
@@ -73,7 +77,7 @@ impl TronNode {
             "owner_address": from, "contract_address": token, "function_selector": Call::SIGNATURE,
             "parameter": hex::encode(arguments), "visible": true,
         });
-        self.query(SIMULATE, request).await
+        self.query(method, request).await
     }
 
     /// Detects a rebasing token such as stUSDT by its `sharesOf` getter, and returns the reason for
@@ -83,7 +87,8 @@ impl TronNode {
         token: &Address,
     ) -> Result<Option<&'static str>, NodeError> {
         let call = IRebasing::sharesOfCall { owner: self.account(token)? };
-        let Simulated { result, constant_result, .. } = self.simulate(token, token, call).await?;
+        let Simulated { result, constant_result, .. } =
+            self.simulate(SIMULATE, token, token, call).await?;
         let is_number = constant_result.first().is_some_and(|digits| digits.len() == 64);
         Ok((is_number && result.message.is_none()).then_some(REBASING_TOKEN))
     }
@@ -107,7 +112,8 @@ impl TronNode {
         let value = U256::from(payment.amount.units());
         let call = IERC20::transferCall { to: self.account(&payment.to)?, value };
         let contract = token.id.contract();
-        let Simulated { result, energy_used, .. } = self.simulate(from, contract, call).await?;
+        let Simulated { result, energy_used, .. } =
+            self.simulate(SIMULATE, from, contract, call).await?;
         let message = result.message.filter(|text| !text.is_empty());
         if result.result && message.is_none() {
             return Ok(Estimate::Succeeds { gas: energy_used });
@@ -117,28 +123,39 @@ impl TronNode {
         Ok(Estimate::Fails { reason })
     }
 
-    /// Returns the current balances of these addresses. Nodes have no historical state.
+    /// Returns the solidified balances of these addresses. Nodes have no historical state, so each
+    /// is from the reported block or an earlier one.
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
+        let read = |address| self.balances_at(address, tokens);
+        let by_address = self.progress.read_all(addresses, PARALLEL_READS, read).await?;
         let mut on_chain_balances = OnChainBalances::at(self.last_block().await?.at());
-        for (number, address) in addresses.iter().enumerate() {
-            self.progress.set(number, addresses.len());
-            let request = json!({ "address": address, "visible": true });
-            let native: NativeBalance = self.query("walletsolidity/getaccount", request).await?;
-            let native = Amount::new(native.balance.into());
-            on_chain_balances.add(address, self.network.native_asset(), Some(native));
-            for (asset, token) in tokens.on(self.network) {
-                if contract(self.network, token).is_some() {
-                    let balance = self.token_balance(address, token.id.contract()).await?;
-                    on_chain_balances.add(address, asset, balance);
-                }
+        for (address, balances) in by_address {
+            for (asset, balance) in balances {
+                on_chain_balances.add(address, asset, balance);
             }
         }
-        on_chain_balances.at = self.last_block().await?.at();
         Ok(Some(on_chain_balances))
+    }
+
+    async fn balances_at(
+        &self,
+        address: &Address,
+        tokens: &Tokens,
+    ) -> Result<Vec<(Asset, Option<Amount>)>, NodeError> {
+        let request = json!({ "address": address, "visible": true });
+        let native: NativeBalance = self.query("walletsolidity/getaccount", request).await?;
+        let native = Amount::new(native.balance.into());
+        let mut balances = vec![(self.network.native_asset(), Some(native))];
+        for (asset, token) in tokens.on(self.network) {
+            if contract(self.network, token).is_some() {
+                balances.push((asset, self.token_balance(address, token.id.contract()).await?));
+            }
+        }
+        Ok(balances)
     }
 
     /// Returns a token balance. `None` if the contract fails or returns malformed data.
@@ -148,7 +165,11 @@ impl TronNode {
         token: &Address,
     ) -> Result<Option<Amount>, NodeError> {
         let call = IERC20::balanceOfCall { owner: self.account(owner)? };
-        let Simulated { constant_result, .. } = self.simulate(owner, token, call).await?;
-        Ok(constant_result.first().and_then(|digits| units(digits)).map(Amount::new))
+        let Simulated { result, constant_result, .. } =
+            self.simulate(SIMULATE_SOLIDIFIED, owner, token, call).await?;
+        // After a revert, the result is the error's data.
+        let succeeded = result.message.is_none_or(|message| message.is_empty());
+        let digits = constant_result.first().filter(|_| succeeded);
+        Ok(digits.and_then(|digits| units(digits)).map(Amount::new))
     }
 }

@@ -4,6 +4,7 @@ mod bitcoin;
 mod cash;
 mod ethereum;
 mod litecoin;
+mod multicall;
 mod outages;
 mod port;
 mod taproot;

@@ -24,6 +24,8 @@ import (
 	"github.com/ethereum/go-ethereum/eth/catalyst"
 	"github.com/ethereum/go-ethereum/eth/ethconfig"
 	"github.com/ethereum/go-ethereum/eth/filters"
+	"github.com/ethereum/go-ethereum/eth/tracers"
+	_ "github.com/ethereum/go-ethereum/eth/tracers/native" // Registers callTracer.
 	"github.com/ethereum/go-ethereum/node"
 	"github.com/ethereum/go-ethereum/p2p"
 	"github.com/ethereum/go-ethereum/params"
@@ -83,7 +85,7 @@ func main() {
 	stack := must(node.New(&node.Config{
 		Name: "geth", DataDir: filepath.Dir(*state), P2P: p2p.Config{NoDiscovery: true},
 		HTTPHost: *host, HTTPPort: *port, HTTPVirtualHosts: []string{"*"}, HTTPTimeouts: rpc.DefaultHTTPTimeouts,
-		HTTPModules:       []string{"eth", "net", "web3", "anvil"},
+		HTTPModules:       []string{"eth", "net", "web3", "debug", "anvil"},
 		BatchRequestLimit: node.DefaultConfig.BatchRequestLimit, BatchResponseMaxSize: node.DefaultConfig.BatchResponseMaxSize,
 	}))
 	config := ethconfig.Defaults
@@ -101,6 +103,7 @@ func main() {
 	backend := must(eth.New(stack, &config))
 	beacon := must(catalyst.NewSimulatedBeacon(0, common.Address{}, backend))
 	stack.RegisterLifecycle(beacon)
+	stack.RegisterAPIs(tracers.APIs(backend.APIBackend))
 	stack.RegisterAPIs([]rpc.API{
 		{Namespace: "eth", Service: filters.NewFilterAPI(filters.NewFilterSystem(backend.APIBackend, filters.Config{}))},
 		{Namespace: "anvil", Service: &Miner{beacon: beacon}},

@@ -1,13 +1,22 @@
 //! Accumulates the payments to our addresses while a node client parses a block, and builds the
 //! resulting [`ScannedBlock`].
 
-use crate::{IncomingPayment, IsOurs, ScannedBlock};
-use std::collections::BTreeSet;
+use crate::{IncomingPayment, IsOurs, ScannedBlock, funding::FundingGraph};
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::Payment;
 use strongroom_domain::{
-    Address, BlockHash, Network, Tokens,
-    deposit::{BlockRef, DepositOrigin},
+    Address, Amount, BlockHash, Network, Tokens, Txid,
+    deposit::{BlockRef, DepositOrigin, DepositSeen, MAX_SOURCE_ADDRESSES},
 };
+
+/// A transfer of the native asset within a transaction, which took effect.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ValueTransfer {
+    pub(crate) from: Address,
+    pub(crate) to: Address,
+    /// Zero for the endowment of a new contract, which is never a deposit but can fund one.
+    pub(crate) amount: Amount,
+}
 
 /// The inputs and the partial result of scanning one block.
 pub(crate) struct PaymentCollector<'a> {
@@ -34,6 +43,9 @@ impl<'a> PaymentCollector<'a> {
         source_addresses: Option<BTreeSet<Address>>,
     ) {
         let Payment { asset, to, amount } = paid;
+        // A truncated list could hide a sanctioned payer, whereas unknown sources need a review.
+        let source_addresses =
+            source_addresses.filter(|sources| sources.len() <= MAX_SOURCE_ADDRESSES);
         self.arrivals.push(IncomingPayment {
             to,
             asset,
@@ -44,7 +56,42 @@ impl<'a> PaymentCollector<'a> {
         });
     }
 
+    /// Records one payment for each of our addresses that contracts paid in a transaction.
+    ///
+    /// Add the transaction's token deposits first, so that their source addresses are the same with
+    /// and without a trace.
+    pub(crate) fn add_contract_payments(
+        &mut self,
+        transaction: &Txid,
+        transfers: &[ValueTransfer],
+        mut funding: FundingGraph,
+    ) {
+        let mut received: BTreeMap<&Address, (Amount, BTreeSet<Address>)> = BTreeMap::new();
+        for ValueTransfer { from, to, amount } in transfers {
+            if from == to {
+                continue;
+            }
+            funding.record(None, from, to);
+            if !amount.is_zero() && (self.is_ours)(to) {
+                let (total, payers) = received.entry(to).or_default();
+                *total = total.saturating_add(*amount);
+                payers.insert(from.clone());
+            }
+        }
+        for (to, (amount, payers)) in received {
+            let sources = funding.source_addresses(None, payers, self.is_ours);
+            let paid = Payment { asset: self.network.native_asset(), to: to.clone(), amount };
+            self.add(paid, DepositSeen::contract_payment_locator(transaction, to), Some(sources));
+        }
+    }
+
     pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> ScannedBlock {
-        ScannedBlock { at, previous, arrivals: self.arrivals, ignored: self.ignored }
+        ScannedBlock {
+            at,
+            previous,
+            arrivals: self.arrivals,
+            ignored: self.ignored,
+            trace_gap: None,
+        }
     }
 }

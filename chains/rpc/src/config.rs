@@ -42,6 +42,10 @@ pub struct NodeConfig {
     /// On UTXO networks, how many milliseconds a wallet's approved withdrawals wait to be batched
     /// into one transaction. If unset, each gets its own transaction.
     pub batch_ms: Option<u64>,
+    /// On EVM networks and Tron, whether the node provides call traces, which reveal the native
+    /// asset that contracts send. Without them, such payments are credited later, as balance
+    /// deposits. Defaults to `true`.
+    pub traces: Option<bool>,
 }
 
 /// An invalid `[[nodes]]` entry.
@@ -122,7 +126,7 @@ impl NodeConfig {
                 }
                 endpoint = endpoint.with_tls(pin(gate_key).map_err(refuse)?);
             }
-            let client = connect(network, endpoint)
+            let client = connect(network, endpoint.with_traces(node.traces.unwrap_or(true)))
                 .map_err(|error| refuse(NodeConfigErrorKind::Connect(Box::new(error))))?;
             if clients.insert(network, client).is_some() {
                 return Err(refuse(NodeConfigErrorKind::Duplicate));

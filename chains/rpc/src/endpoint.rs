@@ -53,6 +53,7 @@ pub struct Endpoint {
     credentials: Credentials,
     pub(crate) time_limit: Duration,
     pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) traces: bool,
 }
 
 impl Endpoint {
@@ -68,7 +69,7 @@ impl Endpoint {
         if !url.username().is_empty() || url.password().is_some() {
             return Err(EndpointError::CredentialsInUrl);
         }
-        Ok(Self { url, credentials, time_limit: DEFAULT_TIME_LIMIT, tls: None })
+        Ok(Self { url, credentials, time_limit: DEFAULT_TIME_LIMIT, tls: None, traces: true })
     }
 
     /// Sets the timeout for one call, including retries and backoff. Operations that make several
@@ -76,6 +77,14 @@ impl Endpoint {
     #[must_use]
     pub fn with_time_limit(mut self, limit: Duration) -> Self {
         self.time_limit = limit;
+        self
+    }
+
+    /// Sets whether the client reads call traces, which it does by default. See
+    /// [`NodeConfig::traces`](crate::NodeConfig::traces).
+    #[must_use]
+    pub fn with_traces(mut self, traces: bool) -> Self {
+        self.traces = traces;
         self
     }
 

@@ -99,6 +99,12 @@ pub(crate) enum ResponseError {
     WrongReceipt(Txid),
     #[error("the receipt's status is neither 0 nor 1")]
     InvalidReceiptStatus,
+    #[error("the transaction has no trace")]
+    MissingTrace,
+    #[error("the trace is not a tree of call frames")]
+    InvalidTrace,
+    #[error("the trace shows a failure, but the receipt shows success")]
+    TraceContradictsReceipt,
     #[error("the transferred amount doesn't fit in 128 bits")]
     AmountOverflow,
     #[error("the token contract debited more than the transfer's amount")]

@@ -46,6 +46,7 @@ mod config;
 mod endpoint;
 mod error;
 pub mod ethereum;
+mod funding;
 mod hash;
 
 pub mod lightning;
@@ -72,7 +73,7 @@ pub use lightning::LightningNode;
 pub use port::{
     BroadcastOutcome, BroadcastRejection, ChainNode, Inclusion, IncomingPayment, IsOurs, Liquidity,
     NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason, RejectionReason,
-    ScanScope, ScannedBlock, TransactionStatus,
+    ScanScope, ScannedBlock, TraceGap, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;

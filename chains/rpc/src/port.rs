@@ -271,6 +271,30 @@ pub struct ScannedBlock {
     pub arrivals: Vec<IncomingPayment>,
     /// The contracts of unlisted or unsupported tokens that were sent to us, and are not credited.
     pub ignored: BTreeSet<Address>,
+    /// Why `arrivals` may lack the native asset that contracts sent. Reading the block again can
+    /// add payments, but never changes those that are listed.
+    pub trace_gap: Option<TraceGap>,
+}
+
+impl ScannedBlock {
+    /// Returns why the block lacks payments from contracts, unless traces are disabled.
+    pub fn trace_failure(&self) -> Option<&NodeError> {
+        match self.trace_gap.as_ref()? {
+            TraceGap::Disabled => None,
+            TraceGap::Unsupported(error) | TraceGap::Failed(error) => Some(error),
+        }
+    }
+}
+
+/// Why some or all of a block's call traces were not read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TraceGap {
+    /// The node's configuration has `traces = false`.
+    Disabled,
+    /// The node doesn't offer traces. An operator must enable them, or set `traces = false`.
+    Unsupported(NodeError),
+    /// The node couldn't trace this block. A later attempt may succeed.
+    Failed(NodeError),
 }
 
 /// A payment to one of our addresses.

@@ -6,6 +6,7 @@
 
 mod abi;
 mod balances;
+mod contract_payments;
 mod destinations;
 mod stub;
 mod uniform_node;

@@ -11,7 +11,7 @@
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
-    Refusal, Timestamp, WalletId, event::events, reasons, text::named_enum,
+    Refusal, Timestamp, Txid, WalletId, event::events, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -41,7 +41,8 @@ events! {
         /// - `txid:vout` for a UTXO, or `txid:vout#symbol` for a token in that output
         /// - the transaction ID, or `id#number` where one transaction can pay us several times
         /// - `id#number.n` if one EVM token log covers several items
-        /// - `id#call.symbol` for funds that our own contract call brought in without emitting a
+        /// - `id#address` for the native asset that contracts paid to that address
+        /// - `id#call.symbol` for tokens that our own contract call brought in without emitting a
         ///   log
         /// - the discrepancy that reconciliation found
         pub locator: String,
@@ -132,9 +133,8 @@ impl DepositOrigin {
 }
 
 /// The maximum length of a locator or block hash, bounded because every reader of the log keeps
-/// these strings. A Solana locator fits: a base58 signature of up to 88 bytes, followed by a
-/// 5-digit number.
-const MAX_NAME_BYTES: usize = 96;
+/// these strings. The longest locator consists of a block hash, an address and an asset.
+const MAX_NAME_BYTES: usize = 256;
 
 /// Refuses a locator or block hash that is longer than [`MAX_NAME_BYTES`].
 pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
@@ -164,6 +164,17 @@ impl DepositSeen {
     /// UTXO with only the tokens that the log has recorded by then.
     pub fn token_locator(outpoint: &str, token: Asset) -> String {
         format!("{outpoint}#{}", token.symbol().to_lowercase())
+    }
+
+    /// Returns the locator of all the native asset that contracts paid to `recipient` in one
+    /// transaction. Unlike the index of a call frame or log, it is the same on every node.
+    pub fn contract_payment_locator(transaction: &Txid, recipient: &Address) -> String {
+        format!("{transaction}#{recipient}")
+    }
+
+    /// Returns whether the deposit has a [`Self::contract_payment_locator`].
+    pub fn is_contract_payment(&self) -> bool {
+        self.locator.split_once('#').is_some_and(|(_, suffix)| suffix == self.address.as_str())
     }
 
     /// Strips the `#…` suffix from a locator, which leaves the transaction ID on account-based

@@ -186,11 +186,16 @@ impl Deployment {
 
     /// Restarts the server, which then lets payments on this network wait so long for others to share a transaction.
     pub fn batch(&mut self, network: strongroom_domain::Network, batch_ms: u64) {
+        self.configure_node(network, &format!("batch_ms = {batch_ms}"));
+    }
+
+    /// Restarts the server with another setting in this network's `[[nodes]]` entry.
+    pub fn configure_node(&mut self, network: strongroom_domain::Network, setting: &str) {
         let path = self.server.config();
         let text = std::fs::read_to_string(&path).expect("a configuration");
         let node = format!("[[nodes]]\nnetwork = \"{network}\"\n");
         assert!(text.contains(&node), "{network} has no node");
-        let text = text.replace(&node, &format!("{node}batch_ms = {batch_ms}\n"));
+        let text = text.replace(&node, &format!("{node}{setting}\n"));
         self.restart_server(|_| std::fs::write(&path, text).expect("a configuration"));
     }
 

@@ -22,7 +22,8 @@ const PUBLIC_CALLS: &str = "estimatesmartfee getblock getblockchaininfo getblock
     getblockheader getmempoolinfo getnetworkinfo getrawtransaction gettxout scantxoutset \
     sendrawtransaction eth_blockNumber eth_call eth_chainId eth_estimateGas eth_feeHistory \
     eth_getBalance eth_getBlockByNumber eth_getBlockReceipts eth_getCode eth_getTransactionByHash \
-    eth_getTransactionCount eth_getTransactionReceipt eth_maxPriorityFeePerGas eth_sendRawTransaction";
+    eth_getTransactionCount eth_getTransactionReceipt eth_maxPriorityFeePerGas eth_sendRawTransaction \
+    debug_traceBlockByHash";
 
 /// A funded institution whose server is stopped, until [`Self::visit`] starts it in the attacker's machine.
 pub struct Robbery {

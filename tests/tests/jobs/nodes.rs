@@ -49,6 +49,11 @@ fn ethereum_block(number: u64, address: &Address, is_complete: bool) -> Value {
     })
 }
 
+/// The call trace of a transaction that makes no further call.
+fn empty_trace(txid: &str) -> Value {
+    json!({ "txHash": txid, "result": { "type": "CALL" } })
+}
+
 /// Responds for a chain of five blocks. Those at the heights 2 and 3 have a payment to `address`.
 pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
     let parameter = &request["params"][0];
@@ -61,6 +66,10 @@ pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
             let number = parameter.as_str().unwrap().trim_start_matches("0x");
             let is_complete = request["params"][1] == json!(true);
             ethereum_block(u64::from_str_radix(number, 16).unwrap(), address, is_complete)
+        }
+        "eth_getBlockReceipts" => json!([]),
+        "debug_traceBlockByHash" => {
+            json!([2, 3].map(|height| empty_trace(&ethereum_payment(height))))
         }
         "eth_getTransactionReceipt" => {
             let id = parameter.as_str().unwrap().trim_start_matches("0x");
@@ -296,6 +305,10 @@ impl EvmNode {
                 let receipt = included.map(|transaction| Self::receipt(transaction, height));
                 json!(receipt.into_iter().collect::<Vec<_>>())
             }
+            "debug_traceBlockByHash" => transactions
+                .iter()
+                .map(|transaction| empty_trace(transaction.id.as_str()))
+                .collect(),
             "eth_getTransactionByHash" => match find(parameter) {
                 Some(number) => Self::transaction(&transactions[number], number + 2),
                 None => Value::Null,

@@ -83,7 +83,13 @@ impl Block {
             }
         }
         let at = BlockRef { height: self.height, hash: self.hash };
-        port::ScannedBlock { at, previous: self.previous, arrivals, ignored: BTreeSet::new() }
+        port::ScannedBlock {
+            at,
+            previous: self.previous,
+            arrivals,
+            ignored: BTreeSet::new(),
+            trace_gap: None,
+        }
     }
 }
 

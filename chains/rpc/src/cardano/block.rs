@@ -168,7 +168,7 @@ impl CardanoNode {
         }
         let at = BlockRef { height, hash };
         let previous = previous_block.map(|hash| hash.0);
-        Ok(Some(ScannedBlock { at, previous, arrivals, ignored }))
+        Ok(Some(ScannedBlock { at, previous, arrivals, ignored, trace_gap: None }))
     }
 
     /// Returns the inputs that a transaction actually spent and the outputs that it actually

@@ -1,18 +1,16 @@
-//! Determines which assets our own contract calls spent and received.
+//! Determines which tokens our own contract calls spent and received.
 //!
-//! Event logs don't show everything: transfers of the native asset are never logged, and WETH logs
-//! no `Transfer` when it wraps. So this module compares the calling address's balances before and
-//! after the block with what the block's transactions and logs explain, and attributes the
-//! difference to the call. This avoids the tracing APIs, which many nodes lack.
+//! Event logs don't show everything: WETH logs no `Transfer` when it wraps. So this module compares
+//! the calling address's token balances before and after the block with what the block's logs
+//! explain, and attributes the difference to the call.
 
 use super::{
-    EthereumNode, RECEIPT,
-    block::{Block, Outcome, Receipt, Transaction, address},
+    EthereumNode,
+    block::{Block, Outcome, Transaction, address},
     token,
 };
 use crate::{NodeError, abi::IERC20, collector::PaymentCollector};
 use alloy_sol_types::SolCall;
-use serde_json::json;
 use std::collections::BTreeMap;
 use strongroom_chains::{
     Payment,
@@ -25,8 +23,8 @@ use strongroom_domain::{
 /// How many recent blocks every node keeps the state of. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
 
-/// The sources and uses of one asset at an address during a block. They are equal if the block's
-/// transactions and logs explain the whole change in balance.
+/// The sources and uses of one token at an address during a block. They are equal if the block's
+/// logs explain the whole change in balance.
 #[derive(Clone, Copy, Default)]
 struct Flow {
     /// The opening balance plus all known inflows.
@@ -86,8 +84,8 @@ fn caller_and_contract(
 }
 
 impl EthereumNode {
-    /// Adds, as deposits, the assets that our calls in this block received without an event log.
-    pub(super) async fn add_unlogged(
+    /// Adds, as deposits, the tokens that our calls in this block received without an event log.
+    pub(super) async fn add_unlogged_tokens(
         &self,
         block: &Block,
         payments: &mut PaymentCollector<'_>,
@@ -108,13 +106,7 @@ impl EthereumNode {
                     // The `call.` prefix keeps an all-digit symbol from colliding with a log index.
                     let locator = format!("{id}#call.{}", asset.symbol().to_lowercase());
                     let paid = Payment { asset, to: caller.clone(), amount };
-                    // A third party can send the native asset through a contract in the same block,
-                    // so its source is unknown.
-                    payments.add(
-                        paid,
-                        locator,
-                        (!asset.is_native()).then(|| [contract.clone()].into()),
-                    );
+                    payments.add(paid, locator, Some([contract.clone()].into()));
                 }
             }
         }
@@ -132,18 +124,19 @@ impl EthereumNode {
         let block = self.full_block(at.height).await?.ok_or_else(|| self.chain_changed())?;
         let block_flows = self.flows(&block, caller, tokens).await?;
         let mut call_flows = Flows::new();
-        let receipt = self.own_receipt(id, &block).await?;
-        add_logged(&mut call_flows, &receipt.outcome, caller, self.chain.network, tokens);
+        let outcome = self.outcome(id, &block, &mut BTreeMap::new()).await?;
+        let outcome = outcome.ok_or_else(|| self.chain_changed())?;
+        add_logged(&mut call_flows, &outcome, caller, self.chain.network, tokens);
         for (asset, Flow { sources, uses }) in block_flows.iter().flatten() {
             add(&mut call_flows.entry(*asset).or_default().uses, sources.saturating_sub(*uses));
         }
         let mut taken: AssetAmounts =
             call_flows.into_iter().map(|(asset, flow)| (asset, flow.uses)).collect();
-        taken.retain(|asset, amount| !asset.is_native() && !amount.is_zero());
+        taken.retain(|_, amount| !amount.is_zero());
         Ok((block_flows.is_some() || !taken.is_empty()).then_some(taken))
     }
 
-    /// Returns the flows of the native asset and each fungible token, or `None` if the node has
+    /// Returns the flows of each fungible token, or `None` if the node has
     /// pruned that block's state.
     async fn flows(
         &self,
@@ -185,11 +178,7 @@ impl EthereumNode {
     ) -> Result<Flows, NodeError> {
         let network = self.chain.network;
         let previous = height.saturating_sub(1);
-        let native = Flow {
-            sources: Amount::new(self.balance(caller, previous).await?),
-            uses: Amount::new(self.balance(caller, height).await?),
-        };
-        let mut flows = Flows::from([(network.native_asset(), native)]);
+        let mut flows = Flows::new();
         let fungible: Vec<_> =
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
         for (asset, token) in fungible {
@@ -202,7 +191,7 @@ impl EthereumNode {
         Ok(flows)
     }
 
-    /// Sums the value transfers, fees and logged token transfers in a block that affect `caller`.
+    /// Sums the logged token transfers in a block that affect `caller`.
     async fn explained(
         &self,
         block: &Block,
@@ -210,7 +199,6 @@ impl EthereumNode {
         tokens: &Tokens,
     ) -> Result<Flows, NodeError> {
         let network = self.chain.network;
-        let is_own = |text: &str| caller.as_str().eq_ignore_ascii_case(text);
         let mut outcomes = self.outcomes(block.number.0).await?;
         let mut flows = Flows::new();
         for transaction in &block.transactions {
@@ -218,27 +206,8 @@ impl EthereumNode {
             let outcome = self.outcome(id, block, &mut outcomes).await?;
             let outcome = outcome.ok_or_else(|| self.chain_changed())?;
             add_logged(&mut flows, &outcome, caller, network, tokens);
-            let value =
-                transaction.value().map_err(|reason| self.rpc.malformed(RECEIPT, &reason))?;
-            let moved = Amount::new(if outcome.succeeded() { value } else { 0 });
-            let native = flows.entry(network.native_asset()).or_default();
-            if transaction.to.as_deref().is_some_and(is_own) {
-                add(&mut native.sources, moved);
-            }
-            if is_own(&transaction.from) {
-                let cost = self.cost(&self.own_receipt(id, block).await?).await?;
-                add(&mut native.uses, moved.saturating_add(cost));
-            }
         }
         Ok(flows)
-    }
-
-    /// Fetches the full receipt of one of our transactions. Fails if it is no longer in `block`.
-    async fn own_receipt(&self, id: &Txid, block: &Block) -> Result<Receipt, NodeError> {
-        let receipt: Option<Receipt> =
-            self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?;
-        let is_in_block = |receipt: &Receipt| receipt.outcome.is_of(id, &block.hash.0);
-        receipt.filter(is_in_block).ok_or_else(|| self.chain_changed())
     }
 
     fn chain_changed(&self) -> NodeError {

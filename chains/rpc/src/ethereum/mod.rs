@@ -1,23 +1,20 @@
 //! The [`ChainNode`] client for EVM networks, over JSON-RPC (EIP-1474). It doesn't use the node's
 //! accounts.
-//!
-//! Deposit scanning detects top-level transfers of the native asset, and token transfers that
-//! contracts log. It detects internal transactions (the native asset sent by a contract) only when
-//! the receiving address made a contract call in the same block.
 
 mod balances;
 mod block;
 mod call;
+mod deposits;
 mod fees;
 mod payment;
 mod quantity;
 mod rejection;
 mod token;
+mod trace;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
     RejectionReason, ScanScope, TransactionStatus,
-    collector::PaymentCollector,
     error::ResponseError,
     hash::Hash,
     port,
@@ -26,7 +23,7 @@ use crate::{
     verdict::interpret,
 };
 use alloy_primitives::U64;
-use block::{Block, Outcome, Receipt, address};
+use block::{Block, Outcome, Receipt};
 use quantity::Quantity;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -44,6 +41,8 @@ const RECEIPT: &str = "eth_getTransactionReceipt";
 pub struct EthereumNode {
     rpc: Transport,
     chain: Chain,
+    /// See [`NodeConfig::traces`](crate::NodeConfig::traces).
+    traces: bool,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
@@ -58,8 +57,9 @@ impl EthereumNode {
             expected: chain.id.to_string(),
         };
         let checks = [chain_id_check].into_iter().chain(fees::fee_model_check(chain.network));
+        let traces = endpoint.traces;
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), checks.collect())?;
-        Ok(Self { rpc, chain, progress: ScanProgress::default() })
+        Ok(Self { rpc, chain, traces, progress: ScanProgress::default() })
     }
 
     /// Returns the `latest` block, which is not yet finalized.
@@ -141,45 +141,6 @@ impl EthereumNode {
         }
         let header: Option<Header> = self.rpc.request(BY_NUMBER, json!([block, false])).await?;
         Ok(header.map(|header| BlockRef { height: header.number.0, hash: header.hash.0 }))
-    }
-
-    /// Fetches the block at `height` and extracts its payments to our addresses. Returns `None` if
-    /// the block or one of its receipts is missing, because the node is behind or a reorg occurred.
-    async fn incoming_payments(
-        &self,
-        height: u64,
-        tokens: &Tokens,
-        is_ours: IsOurs<'_>,
-    ) -> Result<Option<port::ScannedBlock>, NodeError> {
-        let Some(block) = self.full_block(height).await? else { return Ok(None) };
-        let network = self.chain.network;
-        // Any transaction can emit a token transfer, so all receipts are needed.
-        let has_tokens = tokens.on(network).next().is_some() && !block.transactions.is_empty();
-        let mut outcomes = if has_tokens { self.outcomes(height).await? } else { BTreeMap::new() };
-        let mut payments = PaymentCollector::new(network, tokens, is_ours);
-        let malformed = |reason: ResponseError| self.rpc.malformed(BY_NUMBER, &reason);
-        for transaction in &block.transactions {
-            let wei = transaction.value().map_err(malformed)?;
-            let to = transaction.to.as_ref().map(|to| address(network, to)).transpose();
-            let payee = to.map_err(malformed)?.filter(|to| wei > 0 && (payments.is_ours)(to));
-            // No account holds 2^128 wei, so a transaction whose value saturated must have failed.
-            if wei == u128::MAX || (!has_tokens && payee.is_none()) {
-                continue;
-            }
-            let Hash(id) = &transaction.hash;
-            let Some(outcome) = self.outcome(id, &block, &mut outcomes).await? else {
-                return Ok(None);
-            };
-            token::add_tokens(&mut payments, id, &outcome.logs);
-            if let Some(to) = payee.filter(|_| outcome.succeeded()) {
-                let from = address(network, &transaction.from).map_err(malformed)?;
-                let paid = Payment { asset: network.native_asset(), to, amount: Amount::new(wei) };
-                payments.add(paid, id.to_string(), Some([from].into()));
-            }
-        }
-        self.add_unlogged(&block, &mut payments).await?;
-        let previous = (height > 0).then_some(block.parent_hash.0);
-        Ok(Some(payments.into_block(BlockRef { height, hash: block.hash.0 }, previous)))
     }
 
     /// Fetches the best chain's block at `height`, with full transactions.

@@ -8,8 +8,9 @@ use super::{EthereumNode, payment};
 use crate::{
     NodeError,
     abi::{IERC20, IERC721, IERC1155, IRebasing, parse_topics},
-    collector::PaymentCollector,
+    collector::{PaymentCollector, ValueTransfer},
     error::{ResponseError, absent_if},
+    funding::FundingGraph,
     hash::Hash,
     moved::{REBASING_TOKEN, has_moved, units},
 };
@@ -19,7 +20,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{
     Payment,
-    ethereum::{MovedToken, Transfer, asset_of, read_transfer},
+    ethereum::{MovedToken, SYSTEM_ADDRESS, Transfer, asset_of, read_transfer},
     parse_address,
 };
 use strongroom_domain::{Address, Amount, Network, NftId, Token, Txid};
@@ -60,6 +61,19 @@ impl Log {
     /// one misbehaving contract must not block deposits of other tokens.
     pub(super) fn movements(&self, network: Network) -> Vec<Movement> {
         self.read(network).unwrap_or_default()
+    }
+
+    /// Decodes an EIP-7708 log, which has the format of an ERC-20 `Transfer`. `None` for any other.
+    pub(super) fn value_transfer(&self, network: Network) -> Option<ValueTransfer> {
+        if !self.is_from_system() {
+            return None;
+        }
+        let Movement { moved, from, to, amount } = self.read(network)?.pop()?;
+        (moved == MovedToken::Erc20).then_some(ValueTransfer { from, to, amount })
+    }
+
+    fn is_from_system(&self) -> bool {
+        self.address.as_str().eq_ignore_ascii_case(SYSTEM_ADDRESS)
     }
 
     fn read(&self, network: Network) -> Option<Vec<Movement>> {
@@ -141,14 +155,27 @@ fn is_same(address: &Address, other: &Address) -> bool {
 
 /// Adds a transaction's token transfers to our addresses. `logs` must be all of its logs.
 ///
-/// A deposit is identified by its log's index among the transaction's transfer events. The
+/// A deposit is identified by its log's index among the transaction's token transfer events. The
 /// block-wide log index would change in a reorg, and the same deposit could then be credited twice.
-pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid, logs: &[Log]) {
+pub(super) fn add_tokens(
+    payments: &mut PaymentCollector<'_>,
+    transaction: &Txid,
+    logs: &[Log],
+    funding: &mut FundingGraph,
+) {
     let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));
     let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
-    for (number, log) in transfers.enumerate() {
+    let transfers: Vec<_> = transfers
+        .filter(|log| !log.is_from_system())
+        .map(|log| (log, log.movements(payments.network)))
+        .collect();
+    for (log, movements) in &transfers {
+        for movement in movements.iter().filter(|movement| !movement.amount.is_zero()) {
+            funding.record(Some(&log.address), &movement.from, &movement.to);
+        }
+    }
+    for (number, (log, movements)) in transfers.into_iter().enumerate() {
         let locator = format!("{transaction}#{number}");
-        let movements = log.movements(payments.network);
         let is_batch = movements.len() > 1;
         for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
             let is_flood = matches!(moved, MovedToken::Erc1155(_)) && amount > MAX_UNITS;
@@ -162,7 +189,9 @@ pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid
                 continue;
             };
             let locator = if is_batch { format!("{locator}.{index}") } else { locator.clone() };
-            payments.add(Payment { asset, to, amount }, locator, Some([from].into()));
+            let sources =
+                funding.source_addresses(Some(&log.address), [from].into(), payments.is_ours);
+            payments.add(Payment { asset, to, amount }, locator, Some(sources));
         }
     }
 }
@@ -366,7 +395,7 @@ mod tests {
             let log = serde_json::from_value(logged(CONTRACT, &topics, &[7, amount])).unwrap();
             let mut is_ours = |_: &Address| true;
             let mut payments = PaymentCollector::new(Network::POLYGON, &tokens, &mut is_ours);
-            add_tokens(&mut payments, &"id".into(), &[log]);
+            add_tokens(&mut payments, &"id".into(), &[log], &mut FundingGraph::new(None, false));
             assert_eq!(payments.arrivals.len(), count, "{amount}");
         }
     }

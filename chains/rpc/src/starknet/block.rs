@@ -8,11 +8,13 @@ use crate::{
     NodeError, TransactionStatus,
     collector::PaymentCollector,
     error::ResponseError,
+    funding::FundingGraph,
     moved::has_moved,
     port::{IsOurs, ScannedBlock},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::cell::LazyCell;
 use strongroom_chains::{
     Payment,
     starknet::{StarknetTxParams, Word, asset_of, encode, felt, keccak},
@@ -125,6 +127,23 @@ impl Event {
     }
 }
 
+impl Receipt {
+    /// Returns who paid whom. The sender isn't singled out, because even a relayer logs a transfer,
+    /// for the fee.
+    fn funding_graph(&self) -> FundingGraph {
+        let mut funding = FundingGraph::new(None, false);
+        for TransferEvent { token, from, to, amount } in self.events.iter().filter_map(Event::moved)
+        {
+            if let [Ok(token), Ok(from), Ok(to)] = [&token.0, &from.0, &to.0].map(encode)
+                && !amount.is_zero()
+            {
+                funding.record(Some(&token), &from, &to);
+            }
+        }
+        funding
+    }
+}
+
 impl Sent {
     /// Returns whether the events show the token transfer that the calldata requested. `true` if
     /// the transaction made no call.
@@ -174,6 +193,7 @@ impl StarknetNode {
         };
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for WithReceipt { receipt, .. } in transactions {
+            let funding = LazyCell::new(|| receipt.funding_graph());
             let transfers = receipt.events.iter().filter(|event| event.is_transfer());
             for (number, event) in transfers.enumerate() {
                 let moved = event.moved().filter(|moved| !moved.amount.is_zero());
@@ -183,7 +203,10 @@ impl StarknetNode {
                 };
                 if let Some(asset) = asset_of(tokens, self.network, &token.0) {
                     let locator = format!("{}#{number}", receipt.transaction_hash.id());
-                    let source_addresses = encode(&from.0).ok().map(|from| [from].into());
+                    let token = encode(&token.0).ok();
+                    let source_addresses = encode(&from.0).ok().map(|from| {
+                        funding.source_addresses(token.as_ref(), [from].into(), payments.is_ours)
+                    });
                     payments.add(Payment { asset, to, amount }, locator, source_addresses);
                 } else {
                     payments.ignored.extend(encode(&token.0));

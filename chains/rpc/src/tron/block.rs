@@ -3,18 +3,20 @@
 //! Blocks and receipts are read through the `walletsolidity` API, which serves only solidified
 //! (final) blocks.
 
-use super::TronNode;
+use super::{TronNode, internal::InternalTransaction};
 use crate::{
     NodeError, TransactionStatus,
     abi::{IERC20, parse_topics},
     collector::PaymentCollector,
+    funding::FundingGraph,
     hash::Hash,
     moved::has_moved,
-    port::{IsOurs, ScannedBlock},
+    port::{IsOurs, ScannedBlock, TraceGap},
 };
 use alloy_sol_types::SolEvent;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use strongroom_chains::{
     Payment,
     tron::{Account, TokenMovement, asset_of, encode, moves, parse},
@@ -100,6 +102,8 @@ struct Outcome {
     result: Option<String>,
     #[serde(default)]
     log: Vec<Log>,
+    #[serde(default, rename = "internal_transactions")]
+    internal_transactions: Vec<InternalTransaction>,
 }
 
 /// An event log. Its address is either 20 bytes in hex, or in Base58.
@@ -127,7 +131,7 @@ impl Response {
 }
 
 /// Parses an account in hex, with or without Tron's prefix byte `41`, or in Base58.
-fn parse_account(network: Network, text: &str) -> Option<Account> {
+pub(super) fn parse_account(network: Network, text: &str) -> Option<Account> {
     let Ok(bytes) = hex::decode(text) else { return parse(network, text).ok() };
     let without_prefix = || Account::try_from(bytes.strip_prefix(&[0x41])?).ok();
     Account::try_from(bytes.as_slice()).ok().or_else(without_prefix)
@@ -216,12 +220,26 @@ impl TronNode {
                 self.rpc.malformed(BY_NUMBER, &format!("transfer {id} has no valid `{field}`"))
             })?;
         }
+        let transactions: BTreeMap<_, _> = response
+            .transactions
+            .iter()
+            .map(|transaction| (&transaction.id.0, transaction))
+            .collect();
         for outcome in &outcomes {
-            add_tokens(&mut payments, outcome);
+            let Hash(id) = &outcome.id;
+            let mut funding = funding_graph(self.network, transactions.get(id).copied());
+            add_tokens(&mut payments, outcome, &mut funding);
+            if self.traces && outcome.result.is_none() {
+                let internal = outcome.internal_transactions.iter();
+                let transfers: Vec<_> =
+                    internal.filter_map(|call| call.transfer(self.network)).collect();
+                payments.add_contract_payments(id, &transfers, funding);
+            }
         }
         let previous = response.block_header.raw_data.parent_hash.clone();
         let previous = previous.filter(|_| height > 0).map(|Hash(hash)| hash);
-        Ok(Some(payments.into_block(response.at(), previous)))
+        let trace_gap = (!self.traces).then_some(TraceGap::Disabled);
+        Ok(Some(ScannedBlock { trace_gap, ..payments.into_block(response.at(), previous) }))
     }
 
     /// Returns a transaction's status. Until its block is final, it is reported as in the mempool.
@@ -302,34 +320,51 @@ fn add_native_payments(
     Ok(())
 }
 
+/// Starts a transaction's funding graph with its sender and the TRX that it carries.
+fn funding_graph(network: Network, transaction: Option<&Transaction>) -> FundingGraph {
+    let contract = transaction.and_then(|transaction| transaction.raw_data.contract.first());
+    let field = |path: &str| contract?.parameter.value.pointer(path);
+    let sender = field("/owner_address").and_then(|owner| parse_account(network, owner.as_str()?));
+    let value = field("/call_value").or_else(|| field("/new_contract/call_value"));
+    let has_value = value.and_then(Value::as_u64).is_some_and(|sun| sun > 0);
+    FundingGraph::new(sender.and_then(|sender| encode(&sender).ok()), has_value)
+}
+
 /// Adds a successful transaction's TRC-20 transfers to our addresses.
-fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
+fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome, funding: &mut FundingGraph) {
     if outcome.result.is_some() {
         return;
     }
+    let mut received = Vec::new();
     for (number, log) in outcome.log.iter().enumerate() {
         let Some(moved) = log.moved(payments.network).filter(|moved| !moved.amount.is_zero())
         else {
             continue;
         };
-        let (Ok(to), Ok(contract)) = (encode(&moved.to), encode(&moved.contract)) else {
+        let [Ok(contract), Ok(from), Ok(to)] =
+            [&moved.contract, &moved.from, &moved.to].map(encode)
+        else {
             continue;
         };
+        funding.record(Some(&contract), &from, &to);
         if !(payments.is_ours)(&to) {
             continue;
         }
         match asset_of(payments.tokens, payments.network, &moved.contract) {
             Some(asset) => {
-                let locator = format!("{}#{number}", outcome.id.0);
-                let source_addresses = encode(&moved.from).ok().map(|from| [from].into());
-                payments.add(
+                received.push((
+                    number,
+                    contract,
+                    from,
                     Payment { asset, to, amount: moved.amount },
-                    locator,
-                    source_addresses,
-                );
+                ));
             }
             None => drop(payments.ignored.insert(contract)),
         }
+    }
+    for (number, contract, from, paid) in received {
+        let sources = funding.source_addresses(Some(&contract), [from].into(), payments.is_ours);
+        payments.add(paid, format!("{}#{number}", outcome.id.0), Some(sources));
     }
 }
 
@@ -376,6 +411,7 @@ mod tests {
             block_number: 1,
             result: result.map(str::to_owned),
             log: logs(),
+            internal_transactions: Vec::new(),
         };
         let usdt = "tron/usdt".parse().unwrap();
         let id = format!("trc20:{TETHER}").parse().unwrap();
@@ -385,7 +421,7 @@ mod tests {
             let mut is_ours = |address: &Address| address.as_str() == OWN;
             let network = Network::TRON;
             let mut payments = PaymentCollector::new(network, tokens, &mut is_ours);
-            add_tokens(&mut payments, &outcome);
+            add_tokens(&mut payments, &outcome, &mut FundingGraph::new(None, false));
             let arrivals = payments.arrivals.into_iter();
             let arrivals =
                 arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator));

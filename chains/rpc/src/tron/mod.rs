@@ -7,6 +7,7 @@
 
 mod account;
 mod block;
+mod internal;
 mod submission;
 
 use crate::{
@@ -26,6 +27,8 @@ use strongroom_domain::{
 pub struct TronNode {
     rpc: Transport,
     network: Network,
+    /// See [`NodeConfig::traces`](crate::NodeConfig::traces).
+    traces: bool,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
@@ -55,8 +58,9 @@ impl TronNode {
             },
             expected: network.reference().to_owned(),
         };
+        let traces = endpoint.traces;
         let rpc = Transport::new(endpoint, RpcStyle::Post, vec![chain_id_check])?;
-        Ok(Self { rpc, network, progress: ScanProgress::default() })
+        Ok(Self { rpc, network, traces, progress: ScanProgress::default() })
     }
 
     /// Calls an idempotent method. Tron reports errors with HTTP 200 and an `Error` field.

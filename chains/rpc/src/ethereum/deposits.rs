@@ -1,0 +1,132 @@
+//! Finds the deposits in an EVM block: direct payments, token transfers, and the native asset that
+//! contracts send. The latter comes from EIP-7708 logs or, in a block without any, from call traces.
+
+use super::{
+    BY_NUMBER, EthereumNode,
+    block::{Block, Outcome, Transaction, address},
+    token,
+    trace::BlockTransfers,
+};
+use crate::{
+    IsOurs, NodeError, ScannedBlock, TraceGap,
+    collector::{PaymentCollector, ValueTransfer},
+    error::ResponseError,
+    funding::FundingGraph,
+};
+use strongroom_chains::Payment;
+use strongroom_domain::{Address, Amount, BlockHash, Tokens, deposit::BlockRef};
+
+/// The sender and recipient of Polygon's state sync transactions, which nodes list but may not trace.
+const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
+
+/// A transaction whose receipt shows success.
+struct SuccessfulTransaction {
+    from: Address,
+    /// `None` if it creates a contract.
+    to: Option<Address>,
+    value: Amount,
+    outcome: Outcome,
+}
+
+impl SuccessfulTransaction {
+    /// Returns whether the transaction may have run code. Our addresses have none.
+    fn needs_trace(&self, is_ours: IsOurs<'_>) -> bool {
+        self.to.as_ref().is_none_or(|to| to.as_str() != ZERO_ADDRESS && !is_ours(to))
+    }
+
+    fn add_payments(&self, payments: &mut PaymentCollector<'_>, mut transfers: Vec<ValueTransfer>) {
+        let id = self.outcome.id();
+        let mut funding = FundingGraph::new(Some(self.from.clone()), !self.value.is_zero());
+        token::add_tokens(payments, id, &self.outcome.logs, &mut funding);
+        if let Some(to) = self.to.clone().filter(|to| (payments.is_ours)(to)) {
+            // EIP-7708 logs the direct payment too, and some tracers repeat it as a nested call.
+            transfers.retain(|transfer| transfer.to != to);
+            if !self.value.is_zero() {
+                let paid =
+                    Payment { asset: payments.network.native_asset(), to, amount: self.value };
+                payments.add(paid, id.to_string(), Some([self.from.clone()].into()));
+            }
+        }
+        payments.add_contract_payments(id, &transfers, funding);
+    }
+}
+
+impl EthereumNode {
+    /// Fetches the block at `height` and extracts its payments to our addresses. Returns `None` if
+    /// the block or one of its receipts is missing, because the node is behind or a reorg occurred.
+    pub(super) async fn incoming_payments(
+        &self,
+        height: u64,
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        let Some(block) = self.full_block(height).await? else { return Ok(None) };
+        let Some(transactions) = self.successful_transactions(&block).await? else {
+            return Ok(None);
+        };
+        let (mut transfers, trace_gap) =
+            self.value_transfers(&block.hash.0, &transactions, is_ours).await;
+        let mut payments = PaymentCollector::new(self.chain.network, tokens, is_ours);
+        for transaction in &transactions {
+            let transfers = transfers.remove(transaction.outcome.id()).unwrap_or_default();
+            transaction.add_payments(&mut payments, transfers);
+        }
+        self.add_unlogged_tokens(&block, &mut payments).await?;
+        let previous = (height > 0).then_some(block.parent_hash.0);
+        let scanned = payments.into_block(BlockRef { height, hash: block.hash.0 }, previous);
+        Ok(Some(ScannedBlock { trace_gap, ..scanned }))
+    }
+
+    /// Fetches all receipts, because any transaction can pay us. `None` if one is missing.
+    async fn successful_transactions(
+        &self,
+        block: &Block,
+    ) -> Result<Option<Vec<SuccessfulTransaction>>, NodeError> {
+        let mut successful = Vec::new();
+        if block.transactions.is_empty() {
+            return Ok(Some(successful));
+        }
+        let malformed = |reason: ResponseError| self.rpc.malformed(BY_NUMBER, &reason);
+        let parse = |text: &str| address(self.chain.network, text).map_err(malformed);
+        let mut outcomes = self.outcomes(block.number.0).await?;
+        for transaction @ Transaction { hash, from, to, .. } in &block.transactions {
+            let wei = transaction.value().map_err(malformed)?;
+            // No account holds 2^128 wei, so a transaction whose value saturated must have failed.
+            if wei == u128::MAX {
+                continue;
+            }
+            let Some(outcome) = self.outcome(&hash.0, block, &mut outcomes).await? else {
+                return Ok(None);
+            };
+            if outcome.succeeded() {
+                let to = to.as_deref().map(parse).transpose()?;
+                let value = Amount::new(wei);
+                successful.push(SuccessfulTransaction { from: parse(from)?, to, value, outcome });
+            }
+        }
+        Ok(Some(successful))
+    }
+
+    /// Returns the block's transfers of the native asset. A single EIP-7708 log proves that the
+    /// network logs them all, because no contract can run at the system address.
+    async fn value_transfers(
+        &self,
+        block: &BlockHash,
+        transactions: &[SuccessfulTransaction],
+        is_ours: IsOurs<'_>,
+    ) -> (BlockTransfers, Option<TraceGap>) {
+        let mut logged = BlockTransfers::new();
+        let mut wanted = Vec::new();
+        for transaction @ SuccessfulTransaction { outcome, .. } in transactions {
+            for transfer in
+                outcome.logs.iter().filter_map(|log| log.value_transfer(self.chain.network))
+            {
+                logged.entry(outcome.id().clone()).or_default().push(transfer);
+            }
+            if transaction.needs_trace(is_ours) {
+                wanted.push(outcome.id());
+            }
+        }
+        if logged.is_empty() { self.traced_transfers(block, &wanted).await } else { (logged, None) }
+    }
+}

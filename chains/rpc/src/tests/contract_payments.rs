@@ -1,0 +1,194 @@
+//! Tests deposits that contracts send: mainnet traces, missing traces, EIP-7708 logs, and the
+//! equivalents on Tron and Starknet.
+
+use super::{Responses, USDC, admitted, evm_block, evm_receipt, serve};
+use crate::{ScannedBlock, TraceGap, connect};
+use serde_json::{Value, json};
+use strongroom_chains::{starknet, tron};
+use strongroom_domain::{Address, Network, Tokens};
+
+const OURS: u32 = 0x777;
+
+fn account(number: u32) -> String {
+    format!("0x{number:040x}")
+}
+
+fn evm_node(block: Value, receipts: Value, traces: Value) -> Responses {
+    vec![
+        ("eth_chainId", json!("0x1")),
+        ("eth_getBlockByNumber", block),
+        ("eth_getBlockReceipts", receipts),
+        ("debug_traceBlockByHash", traces),
+    ]
+}
+
+/// Returns the trace of a transaction of [`evm_block`]. Each transfer is `(from, to, wei)`.
+fn trace(transaction: u8, transfers: &[(u32, u32, u32)]) -> Value {
+    let calls = transfers.iter().map(|&(from, to, wei)| {
+        json!({ "type": "CALL", "from": account(from), "to": account(to), "value": format!("{wei:#x}") })
+    });
+    let root = json!({ "type": "CALL", "calls": calls.collect::<Value>() });
+    json!({ "txHash": format!("0x{transaction:064x}"), "result": root })
+}
+
+/// Scans [`evm_block`]. `None` stands for `traces = false`.
+async fn scan(receipts: [Value; 2], traces: Option<Value>) -> ScannedBlock {
+    let (_, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
+    let endpoint = serve(evm_node(evm_block(), json!(receipts), json!(traces))).await;
+    let node = connect(Network::ETHEREUM, endpoint.with_traces(traces.is_some())).unwrap();
+    let mut is_ours = |address: &Address| address.as_str() == account(OURS);
+    node.block(5, &tokens, &mut is_ours).await.unwrap().unwrap()
+}
+
+fn receipts() -> [Value; 2] {
+    [2, 3].map(evm_receipt)
+}
+
+#[tokio::test]
+async fn every_contract_payment_in_a_mainnet_block_is_a_deposit() {
+    let vector = include_str!("../../../tests/vectors/ethereum-traces-17053184.json");
+    let rows: Vec<Value> = serde_json::from_str(vector).unwrap();
+    let mut count = 0;
+    for row in rows {
+        let [id, trace, paid] = ["txid", "trace", "paid"].map(|field| &row[field]);
+        let mut block = evm_block();
+        block["transactions"] = json!([{ "hash": id, "from": trace["from"], "to": trace["to"], "value": trace["value"] }]);
+        let receipts = json!([{ "transactionHash": id, "blockHash": block["hash"], "status": row["status"], "logs": [] }]);
+        let responses = evm_node(block, receipts, json!([{ "txHash": id, "result": trace }]));
+        let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
+        let mut is_ours = |address: &Address| trace["to"] != address.as_str().to_lowercase();
+        let block = node.block(5, &Tokens::default(), &mut is_ours).await.unwrap().unwrap();
+        let deposits = block.arrivals.iter().map(|arrival| {
+            (arrival.to.as_str().to_lowercase(), arrival.amount.units().to_string())
+        });
+        assert_eq!((&deposits.collect::<Value>(), block.trace_gap), (paid, None), "{id}");
+        count += block.arrivals.len();
+    }
+    assert_eq!(count, 39);
+}
+
+#[tokio::test]
+async fn logs_and_traces_yield_the_same_deposits() {
+    let direct = [(0x666, OURS, 5)];
+    let nested = [(1, 2, 9), (2, OURS, 4), (3, OURS, 6)];
+    let traced = scan(receipts(), Some(json!([trace(3, &nested), trace(2, &direct)]))).await;
+    let [_, _, payment] = traced.arrivals.as_slice() else { panic!("{traced:?}") };
+    assert_eq!(payment.locator, format!("{:064x}#{}", 3, account(OURS)));
+    assert_eq!(payment.amount.units(), 10);
+    assert_eq!(json!(payment.source_addresses), json!([1, 2, 3, 0x666].map(account)));
+
+    let event = evm_receipt(3)["logs"][0]["topics"][0].take();
+    let mut logged = receipts();
+    for (receipt, transfers) in logged.iter_mut().zip([&direct[..], &nested]) {
+        for &(from, to, wei) in transfers {
+            let [from, to, data] = [from, to, wei].map(|word| format!("0x{word:064x}"));
+            let system = format!("0x{}e", "f".repeat(39));
+            let log = json!({ "address": system, "topics": [event, from, to], "data": data });
+            receipt["logs"].as_array_mut().unwrap().insert(0, log);
+        }
+    }
+    assert_eq!(scan(logged, None).await, traced);
+}
+
+#[tokio::test]
+async fn a_missing_trace_is_reported_and_changes_no_other_deposit() {
+    let complete = scan(receipts(), Some(json!([trace(3, &[(1, OURS, 4)])]))).await;
+    let error = |code: i64| Some(json!({ "code": code, "message": "no" }));
+    let timeout = json!({ "txHash": format!("0x{:064x}", 3), "error": "execution timeout" });
+    for (traces, expected) in [
+        (None, "disabled"),
+        (error(-32_601), "unsupported"),
+        (error(-32_000), "failed"),
+        (error(-32_005), "failed"),
+        (Some(Value::Null), "failed"),
+        (Some(json!([timeout])), "failed"),
+        (Some(json!([trace(9, &[(1, OURS, 4)])])), "failed"),
+    ] {
+        let block = scan(receipts(), traces.clone()).await;
+        let gap = match block.trace_gap.unwrap() {
+            TraceGap::Disabled => "disabled",
+            TraceGap::Unsupported(_) => "unsupported",
+            TraceGap::Failed(_) => "failed",
+        };
+        assert_eq!((gap, &block.arrivals[..]), (expected, &complete.arrivals[..2]), "{traces:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_receipt_overrules_the_trace() {
+    let mut receipts = receipts();
+    receipts[1]["status"] = json!("0x0");
+    let block = scan(receipts, Some(json!([trace(3, &[(1, OURS, 4)])]))).await;
+    assert_eq!(block.arrivals.len(), 1, "{block:?}");
+}
+
+#[tokio::test]
+async fn too_many_payers_are_unknown_rather_than_truncated() {
+    let mut transfers: Vec<_> = (1..300).map(|hop| (hop + 1, hop, 4)).collect();
+    transfers.push((1, OURS, 4));
+    let block = scan(receipts(), Some(json!([trace(3, &transfers)]))).await;
+    let payment = &block.arrivals[2];
+    assert_eq!((payment.amount.units(), &payment.source_addresses), (4, &None));
+}
+
+/// Asserts that block 5 has one deposit to `ours`, of 7 base units from `sources`.
+async fn assert_deposit(
+    network: Network,
+    responses: Responses,
+    ours: Address,
+    sources: [Address; 2],
+) {
+    let node = connect(network, serve(responses).await).unwrap();
+    let block = node.block(5, &Tokens::default(), &mut |address| *address == ours).await;
+    let block = block.unwrap().unwrap();
+    let [payment] = block.arrivals.as_slice() else { panic!("{block:?}") };
+    assert_eq!((payment.amount.units(), &payment.source_addresses), (7, &Some(sources.into())));
+}
+
+#[tokio::test]
+async fn trons_internal_transactions_count_only_if_they_moved_trx() {
+    let [payer, contract, ours] = ["01", "02", "03"].map(|byte| format!("41{}", byte.repeat(20)));
+    let internal = [
+        ("call", json!([{ "callValue": 3 }]), false),
+        ("suicide", json!([{ "callValue": 4 }]), false),
+        ("call", json!([{ "callValue": 10 }]), true),
+        ("call", json!([{}, { "callValue": 20, "tokenId": "1002000" }]), false),
+        ("delegateResourceOfEnergy", json!([{ "callValue": 40 }]), false),
+    ];
+    let internal = internal.map(|(note, values, rejected)| {
+        json!({
+            "caller_address": contract, "transferTo_address": ours, "callValueInfo": values,
+            "note": hex::encode(note), "rejected": rejected,
+        })
+    });
+    let id = "ab".repeat(32);
+    let parameter = json!({ "value": { "owner_address": payer, "call_value": 7 } });
+    let call = json!({ "type": "TriggerSmartContract", "parameter": parameter });
+    let block = json!({
+        "blockID": format!("{:0>64}", "2b6653dc"), "block_header": { "raw_data": { "number": 5 } },
+        "transactions": [{ "txID": id, "raw_data": { "contract": [call] } }],
+    });
+    let receipts = json!([{ "id": id, "internal_transactions": internal }]);
+    let [payer, contract, ours] = [1, 2, 3].map(|byte| tron::encode(&[byte; 20]).unwrap());
+    let responses = vec![("getblockbynum", block), ("infobyblocknum", receipts)];
+    assert_deposit(Network::TRON, responses, ours, [payer, contract]).await;
+}
+
+#[tokio::test]
+async fn a_forwarded_starknet_payment_names_its_payer() {
+    let strk = starknet::contract(Network::STARKNET.native_asset(), &Tokens::default()).unwrap();
+    let events = [(1, 2), (2, 3), (4, 5)].map(|(from, to)| {
+        let keys =
+            [starknet::keccak(b"Transfer"), [from; 32], [to; 32]].map(|key| starknet::felt(&key));
+        json!({ "from_address": starknet::felt(&strk), "keys": keys, "data": ["0x7", "0x0"] })
+    });
+    let receipt = json!({
+        "transaction_hash": "0x6", "actual_fee": { "amount": "0x7" },
+        "execution_status": "SUCCEEDED", "events": events,
+    });
+    let transactions = json!([{ "transaction": {}, "receipt": receipt }]);
+    let block = json!({ "block_hash": "0x5", "parent_hash": "0x4", "transactions": transactions });
+    let [payer, forwarder, ours] = [1, 2, 3].map(|byte| starknet::encode(&[byte; 32]).unwrap());
+    let responses = vec![("starknet_chainId", json!("0x534e5f4d41494e")), ("WithReceipts", block)];
+    assert_deposit(Network::STARKNET, responses, ours, [payer, forwarder]).await;
+}

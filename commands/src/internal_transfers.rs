@@ -521,8 +521,7 @@ fn request_internal_transfer(
     Ok(Step::Execute(Box::new(Command::RequestInternalTransfer(requested))))
 }
 
-/// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
-/// not a deposit.
+/// The path at which a wallet receives our own funds. Our own payments there aren't deposits.
 fn own_path(network: Network) -> AddressPath {
     let change = planner(network).ok().and_then(strongroom_chains::ChainFamily::change_path);
     change.unwrap_or(AddressPath::OMNIBUS)

@@ -115,6 +115,7 @@ pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, RETENTION_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
+pub use decision::unsolicited::{address_owner, check_not_change};
 pub use decision::{
     InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
     check_batchable, check_builds, check_deposit_observed, check_frozen, check_label,

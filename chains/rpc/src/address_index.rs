@@ -1,26 +1,21 @@
-//! An in-memory index from one network's deposit addresses to their wallets and accounts.
+//! An in-memory index from one network's deposit addresses to their wallets.
 //!
 //! The server's deposit scanner and observers (independent services that check the event log
 //! against their own nodes) use it to find deposits in a block. It is a cache of the log's
-//! [`State`]. Change addresses are not indexed, because a payment to one is not a client deposit.
+//! [`State`]. If the network has a gas station, it includes the change addresses, because a third
+//! party's payment to one is a deposit to the gas station account.
 
 use crate::{ChainNode, IncomingPayment, NodeError, ReadState, ScannedBlock};
 use std::collections::{BTreeMap, HashMap};
 use strongroom_domain::{
-    AccountId, Address, Network, State, WalletId, credited_account,
+    Address, Network, State, WalletId, address_owner, check_not_change, credited_account,
     deposit::{BlockRef, DepositSeen},
 };
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Owner {
-    wallet: WalletId,
-    account: AccountId,
-}
-
-/// Maps a network's deposit addresses to the wallet and account that own them.
+/// Maps a network's deposit addresses to their wallets.
 pub struct AddressIndex {
     network: Network,
-    owners: HashMap<Address, Owner>,
+    owners: HashMap<Address, WalletId>,
     /// For each wallet, the derivation index of the first deposit address not yet indexed.
     next: BTreeMap<WalletId, u32>,
 }
@@ -43,12 +38,14 @@ impl AddressIndex {
             if active_wallet.network != self.network {
                 continue;
             }
+            for address in active_wallet.addresses.change() {
+                if address_owner(state, *id, address).is_some() {
+                    self.owners.insert(address.clone(), *id);
+                }
+            }
             let next = self.next.entry(*id).or_default();
             for (index, address) in active_wallet.addresses.deposits_from(*next) {
-                let derived = active_wallet.addresses.get(address);
-                if let Some(account) = derived.and_then(|derived| derived.account) {
-                    self.owners.insert(address.clone(), Owner { wallet: *id, account });
-                }
+                self.owners.insert(address.clone(), *id);
                 *next = index.saturating_add(1);
             }
         }
@@ -77,7 +74,7 @@ impl AddressIndex {
     }
 
     /// Converts an incoming payment into the deposit that the event log should record for it.
-    /// Returns `None` unless it pays the deposit address of an active account.
+    /// Returns `None` if no account owns the address, or if the payment may be our own change.
     pub fn deposit(
         &self,
         state: &State,
@@ -85,17 +82,18 @@ impl AddressIndex {
         block: &BlockRef,
     ) -> Option<DepositSeen> {
         let IncomingPayment { to, asset, amount, origin, locator, source_addresses } = arrival;
-        let owner = self.owners.get(to)?;
-        Some(DepositSeen {
-            wallet: owner.wallet,
+        let wallet = *self.owners.get(to)?;
+        let seen = DepositSeen {
+            wallet,
             address: to.clone(),
-            account: credited_account(state, owner.account, *asset).ok()?,
+            account: credited_account(state, address_owner(state, wallet, to)?, *asset).ok()?,
             asset: *asset,
             amount: *amount,
             origin: *origin,
             locator: locator.clone(),
             block: block.clone(),
             source_addresses: source_addresses.clone(),
-        })
+        };
+        check_not_change(state, &seen).is_ok().then_some(seen)
     }
 }

@@ -15,7 +15,7 @@
 //! - Tokens that no quorum has admitted, and items in which the client has no account. Anyone can
 //!   make some and send
 //!   them.
-//! - Payments of others to a change address. They belong to no account.
+//! - Third-party payments to a change address if the network has no gas station account to credit.
 //! - A deposit that the domain refuses to record. A line in the program's log names it, and it is
 //!   tried again only when its block is read again.
 //! - Unconfirmed payments.

@@ -10,7 +10,7 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    decide_on, internal_transfers, observers, own_node, screening,
+    decide_on, internal_transfers, observers, own_node, screening, unsolicited,
     wallets::{balance_of, path_of},
 };
 use crate::{
@@ -74,8 +74,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if id != DepositId::derive(wallet.network, &seen.locator) {
         return ErrorCode::DepositState.refuse(reasons::deposit_id_mismatch());
     }
-    let derived = wallet.addresses.get(&seen.address);
-    let owner = derived.and_then(|derived| derived.account);
+    unsolicited::check_not_change(state, &seen)?;
+    let owner = unsolicited::address_owner(state, seen.wallet, &seen.address);
     let account = owner.map(|owner| credited_account(state, owner, seen.asset)).transpose()?;
     if account != Some(seen.account) {
         return ErrorCode::AddressState

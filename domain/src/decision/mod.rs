@@ -38,6 +38,7 @@ pub(crate) mod screening;
 pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
+pub(crate) mod unsolicited;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};

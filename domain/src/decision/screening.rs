@@ -11,7 +11,7 @@ use super::{
     DecisionResult, accounts, clients, decide_on, deposits, execution,
     prices::check_time,
     proposal::{self, NewProposal},
-    request,
+    request, unsolicited,
 };
 use crate::{
     AccountId, Address, DepositId, ErrorCode, ProposalId, Reason, Refusal, State, Stream,
@@ -335,6 +335,11 @@ fn deposit_checks(
     state: &State,
     seen: &DepositSeen,
 ) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
+    // Otherwise any third party could run up screening fees and page compliance officers at will.
+    // Sanctions lists and observers still apply.
+    if unsolicited::is_dust(state, seen) {
+        return Ok(BTreeMap::new());
+    }
     Ok(state.policy()?.checks_of(&arrived_deposit(state, seen)?))
 }
 

@@ -18,6 +18,9 @@ crate::define_reasons! {
         "a deposit's ID must be derived from its network, txid and index";
     deposit_address_mismatch(address: &Address, account: AccountId) =
         "{address} is not a deposit address of account {account}";
+    deposit_may_be_change(address: &Address) =
+        "{address} is a change address, so a deposit to it must come from known third-party \
+         addresses";
     deposit_asset_wrong_network(asset: Asset, network: Network) =
         "{asset} is not an asset on {network}";
     deposit_token_locator_invalid() =

@@ -35,6 +35,12 @@ impl Addresses {
         self.by_path.range(range).map(|(path, address)| (path.index, address))
     }
 
+    /// Returns the change addresses.
+    pub fn change(&self) -> impl Iterator<Item = &Address> {
+        let at = |index| AddressPath { branch: Branch::Change, index };
+        self.by_path.range(at(0)..=at(u32::MAX)).map(|(_, address)| address)
+    }
+
     /// Returns the index of the next address to derive on `branch`.
     pub(crate) fn next_index(&self, branch: Branch) -> u32 {
         let at = |index| AddressPath { branch, index };

@@ -70,6 +70,7 @@ mod tiers;
 mod time_locks;
 mod tokens;
 mod travel_rule;
+mod unsolicited;
 mod withdrawals;
 
 use proptest::test_runner::{Config, RngSeed};

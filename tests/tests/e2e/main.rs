@@ -87,4 +87,6 @@ mod tokens;
 #[cfg(test)]
 mod tron;
 #[cfg(test)]
+mod unsolicited;
+#[cfg(test)]
 mod waiting;

@@ -52,8 +52,9 @@ pub struct Config {
     pub sign_in: SignInConfig,
     #[serde(default)]
     pub console: ConsoleConfig,
-    /// If it is missing, the server doesn't compare its log with the chains.
-    pub reconciliation: Option<ReconciliationConfig>,
+    /// Reconciliation always runs. This section only changes its defaults.
+    #[serde(default)]
+    pub reconciliation: ReconciliationConfig,
     pub prices: Option<PricesConfig>,
     /// If it is missing, the server checks no controls.
     pub controls: Option<ControlsConfig>,
@@ -137,14 +138,19 @@ pub struct SectionConfig {
 
 /// Compares the log with the chains and the projections.
 #[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct ReconciliationConfig {
-    /// The user in the governance configuration who must explain discrepancies. If they have left, an officer stands in.
-    pub owner: UserId,
+    /// The user who must explain discrepancies. By default, or if they have left, a security officer.
+    pub owner: Option<UserId>,
     /// The interval in seconds. Default: 3600. A discrepancy is recorded when two comparisons in a row
     /// find it. A new shortfall is checked again after a minute.
-    #[serde(default = "an_hour")]
     pub every_s: u64,
+}
+
+impl Default for ReconciliationConfig {
+    fn default() -> Self {
+        Self { owner: None, every_s: an_hour() }
+    }
 }
 
 #[derive(Clone, Debug, Deserialize)]

@@ -53,8 +53,8 @@ pub struct Epochs {
     pub proofs: Proofs,
     /// Returns an epoch's secret, from which the places and keys of all clients in its trees follow.
     pub secret: Box<dyn Fn(u32) -> Result<[u8; 32], PortError> + Send + Sync>,
-    /// `None` if nothing compares wallets with their chains.
-    pub comparisons: Option<Comparisons>,
+    /// Supplies the wallets' on-chain balances.
+    pub comparisons: Comparisons,
 }
 
 /// The results of the job [`reconciliation`].
@@ -222,7 +222,7 @@ impl Epochs {
     /// Records what wallets have, by comparisons that were made since the epoch was opened. Returns
     /// whether there was one.
     async fn count(&self, epoch: u32, networks: &BTreeSet<Network>) -> Result<bool, StepError> {
-        let Some(Comparisons { last, request }) = &self.comparisons else { return Ok(false) };
+        let Comparisons { last, request } = &self.comparisons;
         let opened_at = self.proofs.bus.read(|state| state.reserves.opened_at());
         let mut is_news = false;
         for network in networks {
@@ -250,11 +250,7 @@ impl Epochs {
             let wait = StateReason::new(reasons::reserves_ready_to_seal());
             return Next::Wait(wait.alert(Role::Officer));
         }
-        let Some(Comparisons { last, .. }) = &self.comparisons else {
-            let wait = StateReason::new(reasons::reserves_need_reconciliation());
-            return Next::Wait(wait.alert(Role::Administrator));
-        };
-        let compared = last.times();
+        let compared = self.comparisons.last.times();
         let has_no_node =
             |network: &&Network| !compared.contains_key(&reconciliation::Item::Chain(**network));
         if let Some(network) = uncounted.iter().find(has_no_node) {

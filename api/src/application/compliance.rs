@@ -5,11 +5,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_commands::{
-    deposits::Blocks,
-    reconciliation::{Coverage, LastComparison},
-    worker::Job as _,
-};
+use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
 use strongroom_domain::{
     ClientId, Command, Digest, DiscrepancyId, Network, State,
     attestation::{Attestation, MAX_FACTS},
@@ -237,8 +233,8 @@ impl Application {
         &self,
         presenter: &ReasonPresenter,
     ) -> views::ReconciliationStatus {
-        let last_comparison = self.0.parts.last_comparison.as_ref();
-        let times = last_comparison.map(LastComparison::times).unwrap_or_default();
+        let last_comparison = &self.0.parts.last_comparison;
+        let times = last_comparison.times();
         let comparisons = times.into_iter().map(|(item, compared_at)| {
             let waiting = self.worker().waiting("reconciliation", item);
             views::Comparison {
@@ -266,7 +262,6 @@ impl Application {
             Some(views::UnreadBlocks { network: network.to_string(), reason })
         });
         views::ReconciliationStatus {
-            running: last_comparison.is_some(),
             comparisons: comparisons.collect(),
             ignored_tokens: ignored_tokens.collect(),
             observers: self.bus().read(observer_statuses),
@@ -276,7 +271,7 @@ impl Application {
 
     /// Returns whether the chains held what the log says at the last comparisons.
     pub fn coverage(&self) -> Coverage {
-        let last = self.0.parts.last_comparison.as_ref();
+        let last = &self.0.parts.last_comparison;
         let now = self.bus().now();
         self.bus().read(|state| Coverage::new(state, last, now))
     }

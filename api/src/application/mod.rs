@@ -124,8 +124,8 @@ pub struct ApplicationParts {
     pub signers: Signers,
     pub checkpoints: Checkpoints,
     pub nodes: Arc<ChainNodes>,
-    /// When the log was last compared with the chains. `None`: this isn't configured.
-    pub last_comparison: Option<LastComparison>,
+    /// When the log was last compared with the chains.
+    pub last_comparison: LastComparison,
     /// `None`: no controls are configured.
     pub controls: Option<Controls>,
     /// Has the names of users.

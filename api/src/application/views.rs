@@ -477,8 +477,6 @@ views! {
     }
     /// How the server compares its records with the blockchains.
     ReconciliationStatus {
-        /// Whether the server is configured to compare them.
-        running: bool,
         /// The networks that have a node, and the server's own projections.
         comparisons: Vec<Comparison>,
         /// Contracts that have paid our addresses in tokens that the policy doesn't admit, or in items in which

@@ -415,7 +415,7 @@ impl Application {
 
     /// What the network's own node had when the log was last compared with it.
     pub fn last_liquidity(&self, network: Network) -> Option<(Timestamp, Liquidity)> {
-        let compared = self.0.parts.last_comparison.as_ref()?.get(network)?;
+        let compared = self.0.parts.last_comparison.get(network)?;
         Some((compared.at, compared.liquidity?))
     }
 }

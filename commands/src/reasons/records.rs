@@ -52,9 +52,6 @@ strongroom_domain::define_reasons! {
     reserves_ready_to_seal() =
         "every wallet's key has signed the proof of reserves",
         next "Seal or abort the epoch";
-    reserves_need_reconciliation() =
-        "on-chain balances are unknown, because reconciliation is off",
-        next "Set `reconciliation` in the server's configuration";
     reserves_need_node(network: Network) =
         "no node is configured for {network}",
         next "Configure one, or have a security officer seal the epoch without the network's \

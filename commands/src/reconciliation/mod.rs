@@ -71,8 +71,8 @@ pub struct Reconciliation {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
     pub read_model: Arc<dyn ReadModel>,
-    /// The user who is responsible for new discrepancies.
-    pub owner: UserId,
+    /// The user who is responsible for new discrepancies. By default, a security officer.
+    pub owner: Option<UserId>,
     /// Seconds between two comparisons.
     pub every_s: u64,
     pub last: LastComparison,
@@ -443,12 +443,12 @@ fn confirms(kind: &DiscrepancyKind, previous: Option<Gap>) -> bool {
 
 /// Returns the owner of a new discrepancy. An officer or another user stands in if the configured one has left, because
 /// the discrepancy could not be recorded otherwise.
-fn owner(state: &State, configured: UserId) -> UserId {
+fn owner(state: &State, configured: Option<UserId>) -> UserId {
     let users =
         state.governance.in_force().into_iter().flat_map(|governance| governance.users.values());
     let best =
-        users.max_by_key(|user| (user.id == configured, user.roles.contains(&Role::Officer)));
-    best.map_or(configured, |user| user.id)
+        users.max_by_key(|user| (Some(user.id) == configured, user.roles.contains(&Role::Officer)));
+    best.map_or(UserId::SERVER, |user| user.id)
 }
 
 /// Reduces a shortfall by what our own transactions have spent before the log booked it.

@@ -53,8 +53,7 @@ pub(super) struct Running {
     pub(super) signers: Signers,
     pub(super) checkpoints: Checkpoints,
     pub(super) nodes: Arc<ChainNodes>,
-    /// `None`: reconciliation isn't configured.
-    pub(super) last_comparison: Option<LastComparison>,
+    pub(super) last_comparison: LastComparison,
     /// `None`: no controls are configured.
     pub(super) controls: Option<Controls>,
 }
@@ -120,22 +119,19 @@ pub(super) fn start(
             every_s: config.every_s.max(1),
         });
     }
-    let comparisons = config.reconciliation.map(|config| {
-        let last = LastComparison::new(&nodes);
-        let request = worker.start(Reconciliation {
+    let last_comparison = LastComparison::new(&nodes);
+    let request = worker.start(Reconciliation {
+        bus: bus.clone(),
+        nodes: Arc::clone(&nodes),
+        read_model: Arc::new(ProjectionReadModel {
+            projections: projections.clone(),
             bus: bus.clone(),
-            nodes: Arc::clone(&nodes),
-            read_model: Arc::new(ProjectionReadModel {
-                projections: projections.clone(),
-                bus: bus.clone(),
-            }),
-            owner: config.owner,
-            every_s: config.every_s.max(1),
-            last: last.clone(),
-        });
-        Comparisons { last, request }
+        }),
+        owner: config.reconciliation.owner,
+        every_s: config.reconciliation.every_s.max(1),
+        last: last_comparison.clone(),
     });
-    let last_comparison = comparisons.as_ref().map(|comparisons| comparisons.last.clone());
+    let comparisons = Comparisons { last: last_comparison.clone(), request };
     // Proofs of reserves use the results of reconciliation, and a secret that follows from the log's keys.
     let secret = Box::new(epoch_secrets(bus.clone(), keys));
     worker.start(Epochs { proofs, secret, comparisons });

@@ -380,7 +380,7 @@ impl Scenario for Discrepancies {
             bus: bus.clone(),
             nodes,
             read_model: Arc::new(Model { bus: bus.clone(), faults: Arc::clone(&self.faults) }),
-            owner: self.owner,
+            owner: Some(self.owner),
             every_s: 5,
             last,
         });
@@ -420,7 +420,7 @@ fn compare_on(
         bus: bus.clone(),
         nodes,
         read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
-        owner,
+        owner: Some(owner),
         every_s: 5,
         last: last.clone(),
     });
@@ -496,7 +496,7 @@ fn a_comparison_that_never_finishes_raises_an_alert() {
             last: LastComparison::new(&nodes),
             nodes,
             read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
-            owner: INITIATOR,
+            owner: None,
             every_s: 3_600,
         });
         let handle = worker.handle();

@@ -107,14 +107,14 @@ impl Scenario for ProofOfReserves {
             bus: bus.clone(),
             nodes,
             read_model: Arc::new(Model { bus: bus.clone(), faults: Arc::clone(&self.faults) }),
-            owner: INITIATOR,
+            owner: Some(INITIATOR),
             every_s: 3_600,
             last: last.clone(),
         });
         worker.start(Epochs {
             proofs: Proofs { bus: bus.clone(), signers, checkpoints },
             secret: Box::new(|_| Ok([7; 32])),
-            comparisons: Some(Comparisons { last, request: reconciliation }),
+            comparisons: Comparisons { last, request: reconciliation },
         });
     }
 
@@ -157,7 +157,7 @@ fn a_proof_names_a_network_without_a_node() {
         worker.start(Epochs {
             proofs: Proofs { bus: bus.clone(), signers, checkpoints },
             secret: Box::new(|_| Ok([7; 32])),
-            comparisons: Some(Comparisons { last, request }),
+            comparisons: Comparisons { last, request },
         });
         let handle = worker.handle();
         let is_told = |reason: &Reason| *reason == reasons::reserves_need_node(LITECOIN);

@@ -37,10 +37,7 @@ pub(crate) fn checks(config: &Config) -> Vec<(&'static str, Result<String>)> {
 }
 
 fn reconciliation(config: &Config) -> Result<String> {
-    let settings = config.reconciliation.context(
-        "it is off, so the server won't notice a theft: add [reconciliation] \
-         (docs/operate/reconciliation.md)",
-    )?;
+    let settings = config.reconciliation;
     let detail =
         format!("wallets are compared with their chains every {} seconds", settings.every_s);
     ensure!(settings.every_s <= MAX_COMPARISON_INTERVAL_S, "{detail}: lower `every_s`");

@@ -22,17 +22,18 @@ fn check(config: &str) -> String {
 fn check_warns_about_each_weakening() {
     let home = ServerHome::new();
     let output = check(&home.server_config());
-    for subject in ["reconciliation", "passphrase", "API tokens", "alerts", "controls"] {
+    for subject in ["passphrase", "API tokens", "alerts", "controls"] {
         assert!(output.contains(&format!("warning  {subject}:")), "{subject}: {output}");
     }
     assert_eq!(output.matches("never expires").count(), USERS.len(), "{output}");
-    let config = home.configured(&format!("[reconciliation]\nowner = \"{}\"\n", user("ada")));
-    let output = check(config.to_str().unwrap());
     assert!(output.contains("ok       reconciliation:"), "{output}");
+    let config = home.configured("[reconciliation]\nevery_s = 86401\n");
+    let output = check(config.to_str().unwrap());
+    assert!(output.contains("warning  reconciliation:"), "{output}");
 }
 
 #[test]
-fn setup_turns_reconciliation_on_and_requires_an_observer() {
+fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).display().to_string();
     fs::create_dir(path("enrollments")).unwrap();
@@ -47,8 +48,8 @@ fn setup_turns_reconciliation_on_and_requires_an_observer() {
     let config = path("new/strongroom.toml");
     let node = "ethereum=http://127.0.0.1:8545";
     admin(&["setup", &path("enrollments"), "--node", node, "--config", &config]).unwrap();
-    let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation.unwrap();
-    assert_eq!(reconciliation.owner, user("ada"));
+    let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation;
+    assert_eq!(reconciliation.owner, Some(user("ada")));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
     assert!(policy.contains("networks = [\"ethereum\"]\ncleared = { check = \"observers:1\" }"));
 }

@@ -421,11 +421,17 @@ fn only_true_reserves_are_proven(
     rows: &[NetworkRow],
     models: &[DepositSeen],
 ) {
+    // Without nodes, the server can't count the wallets before the attacker does.
+    let config = std::fs::read_to_string(strongroom.server.config()).unwrap();
+    let sections: Vec<_> =
+        config.split("\n[").filter(|section| !section.starts_with("[nodes]]")).collect();
+    std::fs::write(strongroom.server.config(), sections.join("\n[")).unwrap();
+    strongroom.restart_server(|_| ());
     let officer = strongroom.desk.security_officer();
     let proposal = officer.post("/proposals", &json!({ "subject": { "prove_reserves": {} } })).ok();
     strongroom.desk.approve(&text(&proposal, "proposal"));
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["state"] == "committed");
-    // The server counts no wallet until its configuration lets it compare balances.
+    std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {
         let log = StolenLog::open(stopped);
         for model in models {

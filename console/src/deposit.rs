@@ -71,8 +71,8 @@ async fn past_steps(
     row: &Row,
 ) -> Result<Vec<Step>, ApiError> {
     let asset: Asset = row.read("asset")?;
-    let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");
-    if row.text("origin") != "discrepancy" {
+    let mut first = Step::new(Tone::Paid, "Found by reconciliation", "");
+    if row.text("origin") != "balance" {
         // The locator is the transaction's id, perhaps followed by the number of an output or a
         // log.
         let transaction = row.text("locator").split([':', '#']).next().unwrap_or_default();

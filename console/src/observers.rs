@@ -39,13 +39,12 @@ fn question(fact: &AttestedFact) -> String {
     json!({ "fact": fact }).to_string()
 }
 
-/// Finds the fact about a deposit, a discrepancy or a transfer. The rules refuse the proposal if nothing waits for it.
+/// Finds the fact about a deposit or a transfer. The rules refuse the proposal if nothing waits for it.
 fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
     let deposit = id.parse().ok().map(AttestedFact::Deposit);
-    let discrepancy = id.parse().ok().map(AttestedFact::Discrepancy);
     let transfer = id.parse::<TransferId>().ok().and_then(|id| state.transfers.get(&id));
     // The facts about a batch count for all of its members.
     let batch = transfer.and_then(|transfer| state.transfers.get(&transfer.batch()?));
-    let facts = [deposit, discrepancy, batch.or(transfer).and_then(AttestedFact::for_transfer)];
+    let facts = [deposit, batch.or(transfer).and_then(AttestedFact::for_transfer)];
     facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
 }

@@ -161,12 +161,12 @@ SELECT d.found_at::date AS day, d.kind #>> '{balance,asset}' AS asset, (d.kind #
   (d.kind #>> '{balance,ledger}')::numeric AS ledger, (d.kind #>> '{balance,chain}')::numeric AS chain,
   (d.kind #>> '{balance,chain}')::numeric - (d.kind #>> '{balance,ledger}')::numeric AS discrepancy,
   d.about, coalesce(d.resolved_at, m.log_time) - d.found_at AS age, d.owner, d.resolved_at AS closed_at,
-  d.resolved_by AS closed_by, d.proposal, d.reason, d.entry, m.log_size, m.log_root
+  d.resolved_by AS closed_by, d.reason, d.entry, m.log_size, m.log_root
 FROM projections.discrepancies d CROSS JOIN log.moment m;
 COMMENT ON VIEW reconciliation IS 'Discrepancies between the log and the blockchains. The institution looks for them regularly; a day without a row had none.';
 COMMENT ON COLUMN reconciliation.age IS 'How long the discrepancy was open, or has been.';
 COMMENT ON COLUMN reconciliation.owner IS 'The user who must explain the discrepancy.';
-COMMENT ON COLUMN reconciliation.closed_by IS 'The user who explained it. Empty if a quorum credited a client with it: see proposal.';
+COMMENT ON COLUMN reconciliation.closed_by IS 'The user who explained it.';
 
 CREATE VIEW reserves AS
 SELECT r.epoch, r.state, r.opened_at, r.closed_at, r.closed_by, t.asset, (t.total ->> 'owed')::numeric AS owed,

@@ -8,7 +8,7 @@
 
 pub use crate::reconciliation::Observed;
 use crate::{
-    DepositId, DiscrepancyId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
     governance::ServiceAccountSignature,
     reason::{IntoReasonParam, ReasonParam},
     reasons,
@@ -27,10 +27,9 @@ pub const MAX_FACTS: usize = 1_000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AttestedFact {
-    /// The deposit is confirmed on chain, exactly as the log records it.
+    /// The deposit is confirmed on chain, exactly as the log records it. For a balance deposit,
+    /// the address held at least the reported balance after that block.
     Deposit(DepositId),
-    /// The address of an open discrepancy holds the reported surplus, and no deposit explains it.
-    Discrepancy(DiscrepancyId),
     /// The transfer's payment is confirmed in the recorded block, at the recorded cost.
     Paid(TransferId),
     /// No attempt of the transfer, up to and including `attempt`, has paid or can still pay.
@@ -103,7 +102,6 @@ impl fmt::Display for AttestedFact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Deposit(id) => write!(f, "deposit {id} is confirmed"),
-            Self::Discrepancy(id) => write!(f, "the chain has the surplus of discrepancy {id}"),
             Self::Paid(id) => write!(f, "transfer {id} is paid"),
             Self::Unpaid { transfer, attempt } => {
                 write!(f, "transfer {transfer} is unpaid up to attempt {attempt}")
@@ -119,7 +117,6 @@ impl IntoReasonParam for AttestedFact {
     fn into_param(self) -> ReasonParam {
         ReasonParam::Reason(match self {
             Self::Deposit(id) => reasons::fact_deposit_confirmed(id),
-            Self::Discrepancy(id) => reasons::fact_surplus_exists(id),
             Self::Paid(id) => reasons::fact_transfer_paid(id),
             Self::Unpaid { transfer, attempt } => reasons::fact_transfer_unpaid(transfer, attempt),
             Self::Reserve { epoch, wallet } => reasons::fact_reserves_held(wallet, epoch),

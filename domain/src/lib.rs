@@ -125,8 +125,8 @@ pub use decision::{
     permanent_refusal, planned_change, proposal_context, restoring_change, screening_status,
 };
 pub use decision::{
-    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
-    max_cancellation_fee,
+    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, creditable_surplus,
+    explain_skipped, max_cancellation_fee,
 };
 pub use event::{DecodeError, Event};
 pub use id::{

@@ -18,7 +18,7 @@ use crate::{
     clients::Clients,
     closed::{ClosedItem, ClosedItems, MAX_PRUNED_AT_ONCE},
     counterparties::Counterparties,
-    deposit::{Deposit, DepositEvent, DepositSeen},
+    deposit::{BalanceIndex, Deposit, DepositEvent, DepositSeen},
     freeze::Freezes,
     governance::Governance,
     key::Key,
@@ -123,6 +123,8 @@ pub struct State {
     /// The uncredited deposits at the institution's own Lightning nodes, which count toward a
     /// node's max balance.
     pub(crate) arriving: BTreeSet<DepositId>,
+    /// The per-address records that balance deposits rely on.
+    pub(crate) balance_index: BalanceIndex,
     /// The signing keys and their ceremonies. Contains only public data.
     pub keys: BTreeMap<KeyId, Key>,
     /// The reachability, build and quarantine status of each signer.
@@ -178,6 +180,7 @@ impl State {
     ) -> Result<(), Corrupt> {
         self.head = recorded.head;
         self.time = recorded.time;
+        self.index_closing_transfers(recorded);
         for recorded_event in recorded.each() {
             self.apply(recorded_event.stream, recorded_event.event, recorded.time)?;
             if let (Stream::Proposal(id), Event::Proposal(event)) =
@@ -503,6 +506,7 @@ impl State {
         event: &DepositEvent,
         time: Timestamp,
     ) -> Result<(), Corrupt> {
+        self.index_deposit(id, event);
         let deposit = self.deposits.entry(id).or_default();
         if let (Deposit::Credited(seen), DepositEvent::Reverted(_)) = (&*deposit, event)
             && self.reserves.open().is_some()
@@ -585,6 +589,7 @@ impl State {
         let Some(last_finalized) = next_block.checked_sub(depth.into()) else { return };
         let still_unfinalized = unfinalized.split_off(&last_finalized.saturating_add(1));
         for id in std::mem::replace(unfinalized, still_unfinalized).into_values().flatten() {
+            self.prune_watermarks(id, last_finalized);
             let deposit = self.deposits.get_mut(&id);
             if let Some(height) = deposit.and_then(|deposit| deposit.finalize(last_finalized)) {
                 let block = Some((network, height));

@@ -147,23 +147,6 @@ fn is_recorded(state: &State, network: Network, locator: &str, height: u64) -> b
         || state.may_have_pruned(id, network, height)
 }
 
-/// Whether an open discrepancy may include a new deposit of this block. Until users have decided about it, the domain
-/// refuses that deposit, so the block must be read again.
-fn is_disputed(
-    state: &State,
-    network: Network,
-    block: &ScannedBlock,
-    index: &AddressIndex,
-) -> bool {
-    let may_be_included = |DepositSeen { wallet, asset, locator, .. }: DepositSeen| {
-        !is_recorded(state, network, &locator, block.at.height)
-            && state.reconciliation.is_blocked_by_surplus(wallet, asset, block.at.height)
-    };
-    let mut deposits =
-        block.arrivals.iter().filter_map(|arrival| index.deposit(state, arrival, &block.at));
-    !network.funds().has_utxos() && deposits.any(may_be_included)
-}
-
 /// The alert about skipped blocks, if there are any.
 fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<StateReason> {
     let mut heights = skipped.heights();
@@ -445,13 +428,7 @@ impl Reader<'_> {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
-                    // After a lost cursor, old blocks are read again, and users may be deciding about a discrepancy
-                    // that includes one of their payments.
-                    let is_disputed = self.is_disputed(&block, &scratch.index);
                     self.record_block(scratch, &block).await?;
-                    if is_disputed {
-                        scratch.skipped.dispute(height, self.bus().now());
-                    }
                     scratch.block_history.push(block.at);
                 }
                 Err(error) => self.skip(scratch, height, error).await?,
@@ -461,10 +438,6 @@ impl Reader<'_> {
         let are_all_read = scratch.block_history.next() > tip.height;
         let is_tip = scratch.block_history.last().is_none_or(|last| last == tip);
         if are_all_read && !is_tip { Err(chain_changed()) } else { Ok(are_all_read) }
-    }
-
-    fn is_disputed(&self, block: &ScannedBlock, index: &AddressIndex) -> bool {
-        self.bus().read(|state| is_disputed(state, self.network, block, index))
     }
 
     fn has_new_deposits(&self, block: &ScannedBlock) -> bool {
@@ -520,10 +493,6 @@ impl Reader<'_> {
         match self.read_block(height, &mut scratch.index).await {
             Ok(block) => {
                 let mut late = nodes.late_blocks(self.network).await;
-                if self.is_disputed(&block, &scratch.index) {
-                    scratch.skipped.dispute(height, self.bus().now());
-                    return Ok(());
-                }
                 // Otherwise an observer could stop all comparisons, by reporting the same block again and again.
                 if self.has_new_deposits(&block) {
                     if let Some(count) = late.as_deref_mut() {

@@ -25,29 +25,22 @@ pub struct Skipped(BTreeMap<u64, Retries>);
 struct Retries {
     first: Timestamp,
     last: Timestamp,
-    /// The node has the block, and users must decide about a discrepancy first.
-    is_disputed: bool,
 }
 
 impl Skipped {
     /// Notes that a block couldn't be read now.
     pub(super) fn fail(&mut self, height: u64, now: Timestamp) {
-        self.note(height, now, false);
+        self.note(height, now);
     }
 
-    /// Notes that an open discrepancy may include what a block paid to us.
-    pub(super) fn dispute(&mut self, height: u64, now: Timestamp) {
-        self.note(height, now, true);
-    }
-
-    fn note(&mut self, height: u64, now: Timestamp, is_disputed: bool) {
+    fn note(&mut self, height: u64, now: Timestamp) {
         let first = self.0.get(&height).map_or(now, |tries| tries.first);
-        self.0.insert(height, Retries { first, last: now, is_disputed });
+        self.0.insert(height, Retries { first, last: now });
     }
 
     /// The number of blocks that the node can't give.
     pub(super) fn unreadable(&self) -> usize {
-        self.0.values().filter(|tries| !tries.is_disputed).count()
+        self.0.len()
     }
 
     pub(super) fn remove(&mut self, height: u64) {

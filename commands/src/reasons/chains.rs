@@ -9,8 +9,7 @@ strongroom_domain::define_reasons! {
     blocks_skipped(count: usize, lowest: u64, tip: u64) =
         "the node is at block {tip}, but earlier blocks haven't been scanned ({count} in total, \
          starting at block {lowest})",
-        next "Connect a node that has them, and have a security officer resolve the network's \
-         open discrepancies. Deposits in these blocks aren't credited until then";
+        next "Connect a node that has them. Deposits in these blocks are delayed until then";
     chain_changed_during_scan() =
         "the chain changed during the scan";
     node_on_wrong_chain(network: Network) =

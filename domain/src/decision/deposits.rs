@@ -4,48 +4,55 @@
 //! revert it.
 //!
 //! A deposit's *locator* is its on-chain location, such as `txid:vout`. Its ID is derived from
-//! that, so it can be credited only once. A *discrepancy* is a difference that reconciliation found
-//! between the log and a chain. A quorum can credit a surplus as a deposit.
+//! that, so it can be credited only once. Balance deposits have further rules, in
+//! `balance_deposits.rs`.
 
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    decide_on, internal_transfers, observers, own_node, screening, unsolicited,
+    balance_deposits, decide_on, internal_transfers, observers, own_node, screening, unsolicited,
     wallets::{balance_of, path_of},
 };
 use crate::{
     DepositId, ErrorCode, Network, Refusal, State, Stream, account,
-    deposit::{self, Deposit, DepositOrigin, DepositSeen},
+    deposit::{self, Deposit, DepositSeen},
     reasons,
     wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
 };
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(super) fn record_seen(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
-    if seen.origin == DepositOrigin::Discrepancy {
-        return ErrorCode::DepositState.refuse(reasons::discrepancy_credit_requires_quorum());
-    }
-    // A server that has lost its scan position rescans old blocks, including for tokens that were
-    // admitted since, and a quorum may already have credited those as a discrepancy. A compromised
-    // server could also report a deposit as reverted, have its funds credited as a discrepancy, and
-    // then report it again.
     let network = state.active_wallet(seen.wallet)?.network;
     let height = seen.block.height;
-    if !state.has_deposit_in_block(id)
-        && !network.funds().has_utxos()
-        && state.reconciliation.would_credit_twice(seen.wallet, seen.asset, height)
-    {
-        return ErrorCode::DiscrepancyState.refuse(reasons::deposit_covered_by_discrepancy());
-    }
     if state.may_have_pruned(id, network, height) {
         return ErrorCode::DepositState.refuse(reasons::deposit_block_pruned(height));
     }
-    // A reverted deposit can reappear with any amount and account, so it is checked like a new one.
-    if !state.has_deposit_in_block(id) {
-        own_node::check_arrival(state, &seen)?;
-        check_same_utxo(state, id, &seen)?;
+    if state.has_deposit_in_block(id) {
+        return record(state, id, seen);
     }
-    record(state, id, seen)
+    // A reverted deposit can reappear with any amount and account, so it is checked like a new one.
+    let superseded = balance_deposits::supersede(state, &seen)?;
+    if seen.origin.is_balance() {
+        return record_balance(state, id, seen, network);
+    }
+    own_node::check_arrival(state, &seen)?;
+    check_same_utxo(state, id, &seen)?;
+    Ok(superseded.and(record(state, id, seen)?))
+}
+
+/// Records a balance deposit. Its block is already confirmed, so it is queued for screening at
+/// once, and observers can read the balance before their nodes prune that block's state.
+fn record_balance(
+    state: &State,
+    id: DepositId,
+    seen: DepositSeen,
+    network: Network,
+) -> DecisionResult {
+    balance_deposits::check(state, &seen)?;
+    let recorded = record(state, id, seen.clone())?;
+    let required = required_confirmations(state, network)?;
+    let queue = deposit::Command::Credit { confirmations: required, required, is_cleared: false };
+    Ok(recorded.and(decide_on(Stream::Deposit(id), &Deposit::Confirming(Box::new(seen)), queue)?))
 }
 
 /// Refuses a reverted deposit that reappears with different contents after a transfer has reserved
@@ -128,22 +135,6 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
     let credit = deposit::Command::Credit { confirmations, required, is_cleared };
     let events = state.decide_deposit(id, credit)?;
     Ok(if is_cleared { events.and(credit_client(state, id, seen)?) } else { events })
-}
-
-/// Records and credits a deposit that a quorum approved, in one step. It was already confirmed when
-/// reconciliation found it.
-pub(crate) fn record_and_credit(state: &State, seen: &DepositSeen) -> DecisionResult {
-    let network = state.active_wallet(seen.wallet)?.network;
-    let id = DepositId::derive(network, &seen.locator);
-    if state.deposits.contains_key(&id) {
-        return ErrorCode::DepositState.refuse(reasons::deposit_already_recorded(id));
-    }
-    let required = required_confirmations(state, network)?;
-    let recorded = record(state, id, seen.clone())?;
-    let credit = deposit::Command::Credit { confirmations: required, required, is_cleared: true };
-    let credited =
-        decide_on(Stream::Deposit(id), &Deposit::Confirming(Box::new(seen.clone())), credit)?;
-    Ok(recorded.and(credited).and(credit_client(state, id, seen)?))
 }
 
 fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusal> {

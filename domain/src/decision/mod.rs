@@ -9,6 +9,7 @@
 //! state, the command and the entry's timestamp.
 
 mod accounts;
+mod balance_deposits;
 pub(crate) mod batch;
 mod bulk_approval;
 pub(crate) mod calls;
@@ -42,6 +43,7 @@ pub(crate) mod unsolicited;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
+pub use balance_deposits::creditable_surplus;
 pub use batch::{check_batchable, form_batch};
 pub use bulk_approval::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
@@ -69,6 +71,7 @@ pub use screening::{
 pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
+pub(crate) use wallets::balance_of;
 pub use wallets::next_path;
 
 use crate::{

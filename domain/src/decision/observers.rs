@@ -2,7 +2,7 @@
 //! a compromised server could profit from misreporting them.
 //!
 //! An *observer* is a service account that compares the log with its own chain nodes and signs an
-//! [`Attestation`] of the facts that match. Deposits, credits of discrepancies, transfer outcomes
+//! [`Attestation`] of the facts that match. Deposits, transfer outcomes
 //! and proofs of reserves are blocked until as many observers have attested as the policy requires.
 //! A quorum of compliance officers can stand in for them, except in a proof of reserves.
 //!
@@ -10,13 +10,13 @@
 
 use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
 use crate::{
-    Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, Refusal, State, Stream,
-    Timestamp, UserId, WalletId, approval_message,
+    Asset, DepositId, Digest, ErrorCode, Network, Refusal, State, Stream, Timestamp, UserId,
+    WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
-    deposit::{Deposit, DepositSeen},
+    deposit::DepositSeen,
     governance::Role,
     reasons,
-    reconciliation::{DiscrepancyKind, Gap, ReconciliationEvent},
+    reconciliation::ReconciliationEvent,
     transfer::{Attempts, Transfer, TransferRequest},
 };
 use serde::Serialize;
@@ -74,14 +74,6 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             let seen = state.deposits.get(&id)?.seen()?;
             hash_with_wallet(state, seen.wallet, seen)
         }
-        AttestedFact::Discrepancy(id) => {
-            let discrepancy = &state.reconciliation.get(id)?.kind;
-            let DiscrepancyKind::Balance { wallet, asset, address, .. } = discrepancy else {
-                return None;
-            };
-            let booked = ledger_balance_at(state, *wallet, address.as_ref()?, *asset)?;
-            hash_with_wallet(state, *wallet, &(discrepancy, booked))
-        }
         AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             hash_with_wallet(state, payment.attempts.request.intent.wallet, &payment.confirmed)
@@ -107,59 +99,6 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             hash_with_wallet(state, wallet, &(reserve.block.as_ref()?, &reserve.assets))
         }
     }
-}
-
-/// Returns the balance that the log records at an address, including deposits pending screening.
-/// Any on-chain balance beyond it is a surplus.
-///
-/// Returns `None` while a deposit to the address is still confirming or a transfer's outcome is
-/// unverified, because either could look like a surplus. This scans a week of deposits, which is
-/// acceptable because it runs rarely.
-fn ledger_balance_at(
-    state: &State,
-    wallet: WalletId,
-    address: &Address,
-    asset: Asset,
-) -> Option<Amount> {
-    let active_wallet = state.active_wallet(wallet).ok()?;
-    let path = active_wallet.addresses.get(address)?.path;
-    if has_unverified_transfer(state, wallet, address, path) {
-        return None;
-    }
-    let account = active_wallet.funds.balance().ok()?.at(path);
-    let mut booked = account.assets.get(&asset).map_or(Amount::ZERO, |held| held.amount);
-    let is_here = |seen: &DepositSeen| seen.address == *address && seen.asset == asset;
-    for deposit in state.deposits.values().filter(|deposit| deposit.seen().is_some_and(is_here)) {
-        match deposit {
-            Deposit::Confirming(_) => return None,
-            Deposit::PendingScreening { seen, .. } => booked = booked.checked_add(seen.amount)?,
-            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Finalized => {
-            }
-        }
-    }
-    Some(booked)
-}
-
-/// Whether the address's balance depends on a transfer whose outcome only the server vouches for:
-/// an outgoing transfer that was reverted or is not yet attested, or an incoming internal transfer
-/// that is not yet confirmed.
-fn has_unverified_transfer(
-    state: &State,
-    wallet: WalletId,
-    address: &Address,
-    path: AddressPath,
-) -> bool {
-    state.open_transfers.iter().any(|id| {
-        let Some(transfer) = state.transfers.get(id) else { return false };
-        let Some(Attempts { request, undone, .. }) = transfer.watched() else { return false };
-        let leaves = request.intent.wallet == wallet && request.sender() == path;
-        let arrives = request.internal.is_some() && request.intent.destination == *address;
-        if transfer.is_confirmed() {
-            leaves && missing_observers(state, AttestedFact::Paid(*id)) > 0
-        } else {
-            arrives || (leaves && undone.is_some())
-        }
-    })
 }
 
 /// Hashes `content` with the wallet's network, public key and confirmation depths. IDs alone are
@@ -190,12 +129,14 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         Some(policy.observers_of_wallet(wallet, active_wallet, asset))
     };
     // Misreporting an internal transfer's outcome leaves a surplus in one of its two wallets, which
-    // a quorum could then credit. So the stricter wallet's requirement applies.
+    // would become a balance deposit. So the stricter wallet's requirement applies, and likewise
+    // the requirement for the asset that pays the fee.
     let for_transfer = |request: &TransferRequest| {
         let intent = &request.intent;
         let receiver = request.internal.as_ref().map(|internal| internal.to);
         let wallets = receiver.into_iter().chain([intent.wallet]);
-        wallets.filter_map(|wallet| for_wallet(wallet, intent.asset)).max()
+        let for_fee = for_wallet(intent.wallet, intent.network().native_asset());
+        wallets.filter_map(|wallet| for_wallet(wallet, intent.asset)).chain(for_fee).max()
     };
     match fact {
         // A batch's transactions are attested once for the batch, not for each member.
@@ -206,15 +147,8 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         }
         AttestedFact::Deposit(id) => {
             let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
-            Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))
-        }
-        AttestedFact::Discrepancy(id) => {
-            let discrepancy = &state.reconciliation.get(id)?.kind;
-            let DiscrepancyKind::Balance { wallet, asset, address: Some(_), .. } = discrepancy
-            else {
-                return None;
-            };
-            for_wallet(*wallet, *asset).filter(|_| matches!(discrepancy.gap(), Gap::More(_)))
+            let observers = policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?);
+            Some(observers.max(is_own_node_surplus(state, seen).into()))
         }
         AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
@@ -227,6 +161,12 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
             highest.max().filter(|_| !reserve.is_proven())
         }
     }
+}
+
+/// Whether this is a balance deposit at our own Lightning node. Only compliance officers can
+/// confirm one: observers can't see the node, and the deposit is exempt from its max balance.
+fn is_own_node_surplus(state: &State, seen: &DepositSeen) -> bool {
+    seen.origin.is_balance() && state.network_of(seen.wallet).is_some_and(Network::has_own_node)
 }
 
 /// Whether a quorum of compliance officers has confirmed the fact in place of the observers.
@@ -280,6 +220,9 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
         check(state, AttestedFact::Deposit(token))?;
     }
     let fact = AttestedFact::Deposit(id);
+    if is_own_node_surplus(state, seen) && !have_officers_approved(state, fact) {
+        return ErrorCode::ObserversMissing.refuse(reasons::own_node_surplus_unconfirmed());
+    }
     check(state, fact)?;
     let needs_observers = required(state, fact).is_some_and(|observers| observers > 0);
     if needs_observers

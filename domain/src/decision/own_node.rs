@@ -69,6 +69,8 @@ fn node_balance(state: &State, network: Network) -> Amount {
     let credited = wallets_on(state, network).map(|(_, wallet)| wallet.funds.total(asset));
     let arriving = state.arriving.iter().filter_map(|id| state.deposits.get(id)?.seen());
     let arriving = arriving.filter(|seen| state.network_of(seen.wallet) == Some(network));
+    // A pending balance deposit must leave room for the payment that supersedes it.
+    let arriving = arriving.filter(|seen| !seen.origin.is_balance());
     credited.chain(arriving.map(|seen| seen.amount)).fold(Amount::ZERO, Amount::saturating_add)
 }
 

@@ -63,7 +63,9 @@ pub(super) fn is_dust(state: &State, seen: &DepositSeen) -> bool {
     };
     let Some(gas_station) = policy.gas_station.get(&wallet.network) else { return false };
     let limit = policy.tokens.get(seen.asset).map_or(gas_station.max_fee, |token| token.min_sweep);
-    seen.amount < limit
+    // The server chooses a balance deposit's amount, so it could split any surplus into dust.
+    !seen.origin.is_balance()
+        && seen.amount < limit
         && wallet.addresses.get(&seen.address).is_some_and(|derived| {
             is_own(wallet.network, derived.path)
                 && derived.account.is_none_or(|owner| owner == gas_station.account)

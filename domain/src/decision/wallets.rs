@@ -116,6 +116,6 @@ pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<Addres
 
 /// Returns the path whose balance receives deposits to `address`. A Lightning node keeps a single
 /// balance, at the omnibus address.
-pub(super) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
+pub(crate) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

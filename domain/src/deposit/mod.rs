@@ -16,8 +16,12 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+mod balances;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use balances::BalanceIndex;
+pub use balances::BalanceKey;
 
 events! {
     DepositEvent:
@@ -44,7 +48,7 @@ events! {
         /// - `id#address` for the native asset that contracts paid to that address
         /// - `id#call.symbol` for tokens that our own contract call brought in without emitting a
         ///   log
-        /// - the discrepancy that reconciliation found
+        /// - `block hash#address#asset` for a balance deposit
         pub locator: String,
         /// The block that contains the deposit.
         pub block: BlockRef,
@@ -79,7 +83,8 @@ events! {
         pub proposal: ProposalId,
     }
 
-    /// A reorg removed the deposit's block. Any credit is reversed.
+    /// A reorg removed the deposit's block, or an uncredited balance deposit was superseded. Any
+    /// credit is reversed.
     pub struct Reverted = "deposit.reverted" {
         /// The block that was removed.
         pub block: BlockRef,
@@ -116,16 +121,32 @@ pub enum DepositOrigin {
     Coinbase,
     /// A peg-out from Litecoin's MimbleWimble extension block (MWEB).
     PegOut,
-    /// A surplus that reconciliation found in the wallet's balance, and that a quorum credited.
-    Discrepancy,
+    /// No identifiable payment: a *balance deposit* of a surplus that reconciliation found. The
+    /// amount is the address's whole balance after the deposit's block, which observers attest.
+    Balance(Amount),
 }
 
 impl DepositOrigin {
+    /// Returns the origin's `snake_case` name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Payment => "payment",
+            Self::Coinbase => "coinbase",
+            Self::PegOut => "peg_out",
+            Self::Balance(_) => "balance",
+        }
+    }
+
+    /// Whether this is a balance deposit.
+    pub const fn is_balance(self) -> bool {
+        matches!(self, Self::Balance(_))
+    }
+
     /// Returns the confirmations that consensus requires before the output can be spent:
     /// `COINBASE_MATURITY` and `PEGOUT_MATURITY` in Litecoin Core's `consensus/consensus.h`.
     pub const fn maturity(self) -> u32 {
         match self {
-            Self::Payment | Self::Discrepancy => 1,
+            Self::Payment | Self::Balance(_) => 1,
             Self::Coinbase => 100,
             Self::PegOut => 6,
         }
@@ -175,6 +196,11 @@ impl DepositSeen {
     /// Returns whether the deposit has a [`Self::contract_payment_locator`].
     pub fn is_contract_payment(&self) -> bool {
         self.locator.split_once('#').is_some_and(|(_, suffix)| suffix == self.address.as_str())
+    }
+
+    /// Returns the locator of a balance deposit.
+    pub fn balance_locator(block: &BlockRef, address: &Address, asset: Asset) -> String {
+        format!("{}#{address}#{asset}", block.hash)
     }
 
     /// Strips the `#…` suffix from a locator, which leaves the transaction ID on account-based

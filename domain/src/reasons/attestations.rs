@@ -1,15 +1,13 @@
 //! Reasons that concern observers' attestations, price quotes and proofs of reserves.
 
 use crate::{
-    DepositId, DiscrepancyId, Timestamp, TransferId, UserId, WalletId, attestation::AttestedFact,
+    DepositId, Timestamp, TransferId, UserId, WalletId, attestation::AttestedFact,
     policy::Label,
 };
 
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =
         "deposit {deposit} is confirmed";
-    fact_surplus_exists(discrepancy: DiscrepancyId) =
-        "the surplus of discrepancy {discrepancy} exists on chain";
     fact_transfer_paid(transfer: TransferId) =
         "transfer {transfer} is paid";
     fact_transfer_unpaid(transfer: TransferId, attempt: u32) =
@@ -32,6 +30,10 @@ crate::define_reasons! {
          transfer",
         next "Have compliance officers investigate it, and propose `confirm_on_chain` if it is \
               legitimate";
+    own_node_surplus_unconfirmed() =
+        "the Lightning node reports more funds than the ledger, which observers can't verify",
+        next "If a deposit exceeded the max balance, raise it and rescan. Otherwise have \
+              compliance officers check the node and propose `confirm_on_chain`";
     reserves_require_observers() =
         "only observers can attest the balances in a proof of reserves";
     attestation_not_required() =

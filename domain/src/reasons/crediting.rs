@@ -1,13 +1,19 @@
-//! Reasons for refusing to record, credit or hold a deposit or a surplus.
+//! Reasons for refusing to record, credit or hold a deposit.
 
-use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, wallet::OutPoint};
+use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, reason::AssetAmount, wallet::OutPoint};
 
 crate::define_reasons! {
-    discrepancy_credit_requires_quorum() =
-        "crediting a discrepancy as a deposit requires a quorum's approval";
-    deposit_covered_by_discrepancy() =
-        "the deposit is part of a surplus that a quorum has credited or could still credit",
-        next "If that discrepancy is open, resolve it so that the deposit is credited instead";
+    deposit_covered_by_balance(height: u64) =
+        "a balance deposit already covers what this address received up to block {height}";
+    balance_deposit_malformed() =
+        "a balance deposit must be at one wallet's address with an account balance, be identified as \
+         `<block hash>#<address>#<asset>`, and have no source addresses";
+    balance_deposit_exceeds_surplus(surplus: AssetAmount) =
+        "the log already counts all but {surplus} of the reported balance";
+    balance_predates_outflow(height: u64) =
+        "the balance was read before funds left the address in block {height}";
+    balance_has_allowance() =
+        "a contract's allowance for this token isn't verifiably revoked as of that block";
     deposit_block_pruned(height: u64) =
         "the deposits of block {height} have been pruned, so this one may already be credited; if \
          it isn't, reconciliation will report a surplus";
@@ -36,8 +42,6 @@ crate::define_reasons! {
         "deposit {deposit} doesn't exist";
     deposit_already_finalized(deposit: DepositId) =
         "deposit {deposit} is finalized, so no reorg is expected to revert it";
-    deposit_already_recorded(deposit: DepositId) =
-        "deposit {deposit} is already recorded";
     confirmations_not_configured(network: Network) =
         "the policy doesn't admit the network {network}",
         next "Add the network to the policy's `confirmations`";
@@ -46,8 +50,6 @@ crate::define_reasons! {
         next "Resolve that discrepancy first";
     deposit_outpoint_invalid() =
         "the deposit's outpoint is malformed";
-    surplus_owner_unknown() =
-        "the surplus can't be credited, because it isn't at a single client's deposit address";
     discrepancy_owner_not_enrolled(user: UserId) =
         "the discrepancy's owner, {user}, is not an enrolled user";
     deposit_not_pending_screening() =

@@ -1,17 +1,10 @@
 //! Refusals about reconciliation and proofs of reserves.
 
-use crate::{Asset, DiscrepancyId, Network, WalletId, reason::AssetAmount};
+use crate::{Asset, DiscrepancyId, Network, WalletId};
 
 crate::define_reasons! {
     discrepancy_not_open(discrepancy: DiscrepancyId) =
         "discrepancy {discrepancy} does not exist or is already resolved";
-    discrepancy_not_surplus() =
-        "the discrepancy is not an on-chain surplus, so there is nothing to credit";
-    surplus_blocked_by_shortfall(wallet: WalletId) =
-        "wallet {wallet} also has an open shortfall of this asset",
-        next "Resolve the shortfall first";
-    surplus_credit_out_of_range(surplus: AssetAmount) =
-        "the amount to credit must be greater than zero and at most the surplus of {surplus}";
     discrepancy_id_taken() =
         "this ID belongs to another discrepancy, either open or resolved";
 

@@ -12,8 +12,8 @@
 //! server's claims about a chain with their own nodes.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, ProposalId, Refusal,
-    Timestamp, UserId, WalletId,
+    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, Refusal, Timestamp,
+    UserId, WalletId,
     attestation::{Attestations, AttestedFact, ObservedBy},
     deposit::{BlockRef, check_name},
     event::events,
@@ -48,16 +48,6 @@ events! {
         pub user: UserId,
         /// The explanation. Must not contain personal data, because the log can't be erased.
         pub reason: String,
-    }
-
-    /// A quorum credited a surplus to a client. The events of the corresponding deposit follow.
-    pub struct DiscrepancyCredited = "reconciliation.discrepancy_credited" {
-        /// The discrepancy that was closed.
-        pub discrepancy: DiscrepancyId,
-        /// The proposal that approved the credit.
-        pub proposal: ProposalId,
-        /// All or part of the surplus, in base units. The next comparison finds any remainder.
-        pub amount: Amount,
     }
 
     /// An observer, or compliance officers in its place, attested that the chain agrees with the
@@ -113,8 +103,6 @@ pub struct Reconciliation {
     explained: BTreeMap<String, (DiscrepancyId, Gap)>,
     /// The ids of closed discrepancies, kept to prevent reuse.
     resolved: BTreeSet<DiscrepancyId>,
-    /// For each wallet and asset, the block height up to which a quorum has credited a surplus.
-    credited: BTreeMap<WalletId, BTreeMap<Asset, u64>>,
     /// The facts that observers have attested.
     pub attestations: Attestations,
 }
@@ -158,8 +146,6 @@ pub enum Command {
     Find(DiscrepancyFound),
     /// Closes a discrepancy with an explanation. The caller has authorized the user.
     Resolve(DiscrepancyResolved),
-    /// Closes a surplus by crediting it. The caller has checked that a quorum approved.
-    Credit(DiscrepancyCredited),
 }
 
 impl DiscrepancyKind {
@@ -249,54 +235,6 @@ impl Reconciliation {
         kinds.filter_map(|kind| kind.gap().shortfall()).max()
     }
 
-    /// Returns whether crediting a deposit at this height could count it twice, because a quorum
-    /// has credited, or still could credit, a surplus that includes its block.
-    pub(crate) fn would_credit_twice(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
-        let credited = self.credited.get(&wallet).and_then(|assets| assets.get(&asset));
-        credited.is_some_and(|highest| height <= *highest)
-            || self.is_blocked_by_surplus(wallet, asset, height)
-    }
-
-    /// Returns whether a deposit at this height must wait for an open surplus to be resolved or
-    /// credited, because the surplus may include the deposit.
-    pub fn is_blocked_by_surplus(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
-        let about = ReconciledRecord::Balance(wallet, asset);
-        let is_more = |open: &Discrepancy| match &open.kind {
-            DiscrepancyKind::Balance { block, .. } => {
-                open.kind.about() == about
-                    && matches!(open.kind.gap(), Gap::More(_))
-                    && height <= block.height
-            }
-            DiscrepancyKind::ReadModel { .. } => false,
-        };
-        self.about.contains(&about) && self.open.values().any(is_more)
-    }
-
-    /// Returns an open on-chain surplus from which `amount` can be credited.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorCode::DiscrepancyState`] if the discrepancy isn't an open surplus of a wallet, if the
-    /// wallet also has an open shortfall of the asset, or if `amount` is zero or exceeds the
-    /// surplus.
-    pub fn surplus(&self, id: DiscrepancyId, amount: Amount) -> Result<&DiscrepancyKind, Refusal> {
-        let refuse = |reason| ErrorCode::DiscrepancyState.refuse(reason);
-        let Some(Discrepancy { kind, .. }) = self.open.get(&id) else {
-            return refuse(reasons::discrepancy_not_open(id));
-        };
-        let (DiscrepancyKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
-        else {
-            return refuse(reasons::discrepancy_not_surplus());
-        };
-        if self.has_shortfall(*wallet, *asset) {
-            return refuse(reasons::surplus_blocked_by_shortfall(*wallet));
-        }
-        if amount.is_zero() || amount > more {
-            return refuse(reasons::surplus_credit_out_of_range(asset.amount(more)));
-        }
-        Ok(kind)
-    }
-
     /// Closes a discrepancy and returns it. `None` means that it wasn't open, so the log is
     /// corrupt.
     fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {
@@ -306,7 +244,6 @@ impl Reconciliation {
             self.about.remove(&about);
         }
         self.resolved.insert(id);
-        self.attestations.prune(AttestedFact::Discrepancy(id));
         Some(closed)
     }
 }
@@ -338,10 +275,6 @@ impl Aggregate for Reconciliation {
                 ErrorCode::DiscrepancyState
                     .refuse(reasons::discrepancy_not_open(resolved.discrepancy))
             }
-            Command::Credit(credited) => {
-                self.surplus(credited.discrepancy, credited.amount)?;
-                Ok(vec![credited.into()])
-            }
         }
     }
 
@@ -364,18 +297,6 @@ impl Aggregate for Reconciliation {
                 self.explained.insert(kind.about().to_string(), explained);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
-            // A credit doesn't count as an explanation, because a surplus of the same amount can
-            // arrive again.
-            ReconciliationEvent::DiscrepancyCredited(credited) => {
-                let Some(Discrepancy { kind, .. }) = self.close(credited.discrepancy) else {
-                    return corrupt("not open");
-                };
-                if let DiscrepancyKind::Balance { wallet, asset, block, .. } = kind {
-                    let highest =
-                        self.credited.entry(wallet).or_default().entry(asset).or_default();
-                    *highest = (*highest).max(block.height);
-                }
-            }
         }
         Ok(())
     }

@@ -36,12 +36,6 @@ fn resolved(n: u128) -> DiscrepancyResolved {
     DiscrepancyResolved { discrepancy: DiscrepancyId(Uuid::from_u128(n)), user: OWNER, reason }
 }
 
-fn credited(n: u128, amount: u128) -> DiscrepancyCredited {
-    let discrepancy = DiscrepancyId(Uuid::from_u128(n));
-    let proposal = ProposalId(Uuid::from_u128(9));
-    DiscrepancyCredited { discrepancy, proposal, amount: Amount::new(amount) }
-}
-
 #[test]
 fn an_open_discrepancy_is_not_recorded_again() {
     given::<Reconciliation>([])
@@ -77,41 +71,6 @@ fn a_discrepancy_is_resolved_once_with_a_note() {
     given::<Reconciliation>([]).cannot_be_followed_by(resolved(1));
 }
 
-#[test]
-fn a_credit_cannot_exceed_the_surplus() {
-    let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
-    for amount in [0, 6] {
-        open().when(Command::Credit(credited(1, amount))).then_refused(ErrorCode::DiscrepancyState);
-    }
-    open().when(Command::Credit(credited(2, 5))).then_refused(ErrorCode::DiscrepancyState);
-    open().when(Command::Credit(credited(1, 5))).then([credited(1, 5).into()]);
-    let less = given::<Reconciliation>([found(1, 15, 10).into()]);
-    less.when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DiscrepancyState);
-}
-
-/// A later surplus of the same size is a new discrepancy, because the same amount can arrive again.
-#[test]
-fn a_discrepancy_is_credited_once() {
-    let closed = || given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 5).into()]);
-    closed().when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DiscrepancyState);
-    closed().when(Command::Resolve(resolved(1))).then_refused(ErrorCode::DiscrepancyState);
-    closed().when(Command::Find(found(1, 15, 20))).then_refused(ErrorCode::IdTaken);
-    closed().when(Command::Find(found(2, 15, 20))).then([found(2, 15, 20).into()]);
-}
-
-#[test]
-fn the_rest_after_a_credit_is_recorded_unless_already_explained() {
-    let part = given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 3).into()]);
-    part.when(Command::Find(found(2, 13, 15))).then([found(2, 13, 15).into()]);
-    let explained = given::<Reconciliation>([
-        found(1, 10, 12).into(),
-        resolved(1).into(),
-        found(2, 10, 15).into(),
-        credited(2, 3).into(),
-    ]);
-    explained.when(Command::Find(found(3, 13, 15))).then_nothing();
-}
-
 /// Otherwise an attacker could open a harmless one-wei discrepancy and hide a theft behind it.
 #[test]
 fn an_open_discrepancy_does_not_hide_a_larger_shortfall() {
@@ -123,7 +82,6 @@ fn an_open_discrepancy_does_not_hide_a_larger_shortfall() {
     let both = || given::<Reconciliation>([found(1, 50, 51).into(), theft().into()]);
     both().when(Command::Find(found(3, 50, 0))).then_nothing();
     both().when(Command::Find(found(3, 50, 1))).then_nothing();
-    both().when(Command::Credit(credited(1, 1))).then_refused(ErrorCode::DiscrepancyState);
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl Reservation {
     }
 
     /// Returns the address that is debited for `asset`.
-    fn payer(&self, asset: Asset) -> AddressPath {
+    pub fn payer(&self, asset: Asset) -> AddressPath {
         if self.own_pays_fee && asset.is_native() { AddressPath::OMNIBUS } else { self.from }
     }
 }

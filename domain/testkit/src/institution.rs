@@ -4,12 +4,19 @@
 //!
 //! Also builds price quotes and reconciliation discrepancies for it.
 
-use crate::{TestLedger, commands::block, genesis::*, names::*};
+use crate::{
+    TestLedger,
+    commands::{block, seen},
+    genesis::*,
+    names::*,
+};
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
-    AccountId, Amount, Bytes, Command, DiscrepancyId, FreezeId, ProposalId, Timestamp, UserId,
+    AccountId, Amount, Bytes, Command, DepositId, DiscrepancyId, FreezeId, ProposalId, Timestamp,
+    UserId,
     account::NameRequested,
     approval_message,
+    deposit::{DepositOrigin, DepositSeen},
     freeze::{self, FreezeScope},
     governance::{GovernanceConfig, Role},
     key::Halted,
@@ -18,7 +25,7 @@ use strongroom_domain::{
         Threshold,
     },
     price::{Quote, Quoted},
-    proposal::{CreditDiscrepancy, ReleaseKey, Unfreeze},
+    proposal::{ReleaseKey, Unfreeze},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
     transfer::Stopped,
 };
@@ -129,14 +136,10 @@ pub fn stopped_and_released() -> TestLedger {
     let resolved =
         DiscrepancyResolved { discrepancy, user: OLA, reason: "a stray payment".to_owned() };
     run(&mut ledger, Command::ResolveDiscrepancy(resolved));
-    let surplus = surplus(&ledger, 2, 5_000);
-    let discrepancy = surplus.discrepancy;
-    let amount = Amount::new(5_000);
-    run(&mut ledger, Command::FindDiscrepancy(surplus));
-    let (proposal, propose) =
-        propose(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
-    run(&mut ledger, propose);
-    ledger.approve(proposal, &[ANN, BEN]);
+    let seen = surplus(&ledger, 5_000);
+    let deposit = DepositId::derive(ETH.network(), &seen.locator);
+    run(&mut ledger, Command::SeeDeposit { deposit, seen });
+    run(&mut ledger, Command::CreditDeposit { deposit, confirmations: 3 });
     run(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
     ledger
 }
@@ -174,20 +177,18 @@ pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
     }
 }
 
-/// Discrepancy `n` in [`ETH_WALLET`]: the on-chain balance exceeds the ledger's by `more`.
-pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DiscrepancyFound {
-    let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
-    let recorded = balance.balance_in(ETH).amount;
-    let chain = Amount::new(recorded.units() + more);
-    let address = Some(crate::commands::eth_address());
-    let block = block(9);
-    let kind = DiscrepancyKind::Balance {
-        wallet: ETH_WALLET,
-        asset: ETH,
-        ledger: recorded,
-        chain,
-        address,
-        block,
-    };
-    DiscrepancyFound { kind, ..balance_discrepancy(n, 15) }
+/// A balance deposit in [`ETH_WALLET`]: after block 9, the chain has `more` than the ledger.
+pub fn surplus(ledger: &TestLedger, more: u128) -> DepositSeen {
+    let recorded = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.total(ETH);
+    balance_deposit(seen(ETH_WALLET, 9, more).1, recorded.units() + more)
+}
+
+/// Turns `payment` into a balance deposit of the same amount, at an address that holds `balance`.
+pub fn balance_deposit(payment: DepositSeen, balance: u128) -> DepositSeen {
+    DepositSeen {
+        origin: DepositOrigin::Balance(Amount::new(balance)),
+        locator: DepositSeen::balance_locator(&payment.block, &payment.address, payment.asset),
+        source_addresses: None,
+        ..payment
+    }
 }

@@ -25,8 +25,8 @@ use strongroom_domain::{
         Allowlist, Destination, MaxFee, OfflineSessionLimits, Policy, PolicyRule, RuleEffect, Scope,
     },
     proposal::{
-        CancelOnChain, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee,
-        ReleaseKey, Subject, Unfreeze,
+        CancelOnChain, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey, Subject,
+        Unfreeze,
     },
 };
 use uuid::Uuid;
@@ -244,18 +244,6 @@ fn the_approval_messages_about_stuck_withdrawals_name_them() {
         ForeignTransaction { transaction, utxos: no_utxos, next_nonce: Some(4) };
     let excluded = CancelOnChain { transfer, excluded_by: Some(foreign_transaction) }.into();
     same_text("approve-excluded.v1.txt", &propose_and_render(&mut foreign, excluded));
-}
-
-/// Shows the ledger's balance and the on-chain balance, and names the client to be credited.
-#[test]
-fn an_approval_message_about_a_discrepancy_shows_both_records() {
-    let mut ledger = TestLedger::with_officers();
-    let surplus = surplus(&ledger, 1, 5_000);
-    let discrepancy = surplus.discrepancy;
-    let amount = Amount::new(5_000);
-    ledger.execute(Command::FindDiscrepancy(surplus)).unwrap();
-    let credit = CreditDiscrepancy { discrepancy, amount }.into();
-    same_text("approve-credit-discrepancy.v1.txt", &propose_and_render(&mut ledger, credit));
 }
 
 #[test]

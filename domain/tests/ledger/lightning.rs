@@ -9,32 +9,23 @@
 //! deposits and balance.
 
 use crate::{
-    book_transfers,
-    commands::*,
-    genesis::*,
-    golden::same_text,
-    governance::{proposal_id, propose},
-    ledger::*,
-    names::*,
-    observers::with_observers,
-    policy::enact,
-    properties::check_funds_invariants,
-    pruning::wait_until_pruned,
+    book_transfers, commands::*, genesis::*, golden::same_text, governance::propose,
+    institution::balance_deposit, ledger::*, names::*, observers, observers::with_observers,
+    policy::enact, properties::check_funds_invariants, pruning::wait_until_pruned,
 };
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DiscrepancyId,
-    ErrorCode, Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Spends, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, ErrorCode,
+    Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Spends, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
         Approvals, Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, PolicyRule,
         RuleEffect, Scope, Velocity, VelocityLimit,
     },
-    proposal::{CreditDiscrepancy, Subject},
+    proposal::Subject,
     reasons,
-    reconciliation::{DiscrepancyFound, DiscrepancyKind},
     transfer::{AttemptAuthorized, AttemptsExpired, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
@@ -492,7 +483,7 @@ fn deposits_count_toward_the_max_balance_before_they_are_credited() {
     receive(&mut ledger, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
-/// Funds beyond the max balance can only be credited by a quorum, as a surplus.
+/// Funds beyond the max balance can only be credited as a balance deposit that officers confirm.
 #[test]
 fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     let mut ledger = refilled();
@@ -502,27 +493,21 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
 
     // The gate reports a single balance, at the omnibus address, so the surplus goes to the house.
-    let recorded = Amount::new(MAX_BALANCE);
-    let chain = Amount::new(MAX_BALANCE + 100_001);
-    let address = Some(address("own"));
-    let block = block(5);
-    let kind = DiscrepancyKind::Balance {
-        wallet: NODE,
-        asset: BTC,
-        ledger: recorded,
-        chain,
-        address,
-        block,
-    };
-    let discrepancy = DiscrepancyId(Uuid::from_u128(0xb7));
-    let report = DiscrepancyFound { discrepancy, kind, owner: ANN };
-    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
-    let credit = CreditDiscrepancy { discrepancy, amount: Amount::new(100_001) }.into();
-    ledger.execute(propose(&ledger, 1, credit)).unwrap();
-    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    let mut ledger = observers::with_observers(ledger);
+    let (_, usual) = seen(ETH_WALLET, 5, 100_001);
+    let at_node =
+        DepositSeen { wallet: NODE, address: address("own"), account: HOUSE, asset: BTC, ..usual };
+    let seen = balance_deposit(at_node, MAX_BALANCE + 100_001);
+    let deposit = DepositId::derive(ledger.state.network_of(NODE).unwrap(), &seen.locator);
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    let fact = strongroom_domain::attestation::AttestedFact::Deposit(deposit);
+    observers::attest_by(&mut ledger, fact, &[observers::FIRST, observers::SECOND]);
+    assert_eq!(observers::try_to_credit(&mut ledger, deposit), "pending_screening");
+    observers::confirm_by_officers(&mut ledger, fact);
+    assert_eq!(observers::try_to_credit(&mut ledger, deposit), "credited");
     assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(again.code, ErrorCode::DiscrepancyState, "it was credited: {again}");
+    assert_eq!(again.code, ErrorCode::DepositState, "it was credited: {again}");
 }
 
 /// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.

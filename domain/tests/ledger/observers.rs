@@ -26,8 +26,8 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, Digest, DiscrepancyId, ErrorCode,
-    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
+    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, Digest, ErrorCode, Intent, LogId,
+    Network, RecordedEntry, Timestamp, Token, UserId,
     approval_message::{self, Vote},
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
@@ -37,9 +37,8 @@ use strongroom_domain::{
     key::{CeremonyPlan, Protocol},
     missing_observers,
     policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
-    proposal::{ConfirmOnChain, CreditDiscrepancy, HoldDeposit},
+    proposal::{ConfirmOnChain, HoldDeposit},
     reasons,
-    reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
     screening::{ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict},
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
@@ -160,13 +159,19 @@ fn propose_confirmation(ledger: &TestLedger, fact: AttestedFact) -> Command {
     propose_as_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
+/// Has compliance officers confirm `fact` in place of observers.
+pub(crate) fn confirm_by_officers(ledger: &mut TestLedger, fact: AttestedFact) {
+    ledger.run(propose_confirmation(ledger, fact));
+    ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
+}
+
 /// Returns the facts for which the state holds attestations.
 fn attested_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
     ledger.state.reconciliation.attestations.facts().collect()
 }
 
 /// Records a deposit, and returns its id.
-fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
+pub(crate) fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
     let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     deposit
@@ -182,7 +187,7 @@ fn credit(deposit: DepositId) -> Command {
 }
 
 /// Reports that a deposit has enough confirmations, and returns the name of its resulting state.
-fn try_to_credit(ledger: &mut TestLedger, deposit: DepositId) -> &'static str {
+pub(crate) fn try_to_credit(ledger: &mut TestLedger, deposit: DepositId) -> &'static str {
     ledger.execute(credit(deposit)).unwrap();
     ledger.state.deposits[&deposit].name()
 }
@@ -288,20 +293,11 @@ fn id_of_waiting_deposit() -> DepositId {
     seen(ETH_WALLET, 9, 5_000).0
 }
 
-/// Records a surplus of `units` in the Ethereum wallet, as of block 9.
-fn find_surplus(ledger: &mut TestLedger, units: u128) -> DiscrepancyId {
-    let report = surplus(ledger, 1, units);
-    let discrepancy = report.discrepancy;
-    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
-    discrepancy
-}
-
-/// A surplus whose crediting is about to be proposed.
-fn waiting_discrepancy(mut ledger: TestLedger, units: u128) -> Waiting {
-    let discrepancy = find_surplus(&mut ledger, units);
-    let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(units) }.into();
-    let step = propose(&ledger, STEP_PROPOSAL, subject);
-    Waiting { ledger, fact: AttestedFact::Discrepancy(discrepancy), step }
+/// A balance deposit that is about to be credited.
+fn waiting_surplus(mut ledger: TestLedger, units: u128) -> Waiting {
+    let seen = surplus(&ledger, units);
+    let deposit = see(&mut ledger, seen);
+    Waiting { ledger, fact: AttestedFact::Deposit(deposit), step: credit(deposit) }
 }
 
 /// A signed withdrawal that the server is about to report as failed on chain.
@@ -360,7 +356,7 @@ fn holding_a_deposit_requires_attestations() {
 
 #[test]
 fn crediting_a_surplus_requires_attestations() {
-    let ledger = check_requires_attestations(waiting_discrepancy(observed_ledger(), 5_000));
+    let ledger = check_requires_attestations(waiting_surplus(observed_ledger(), 5_000));
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
@@ -407,21 +403,6 @@ fn waiting_finalization(ledger: TestLedger) -> Waiting {
 fn finalizing_a_withdrawal_requires_attestations() {
     let ledger = check_requires_attestations(waiting_finalization(observed_ledger()));
     assert!(!ledger.state.open_transfers.contains(&transfer(1)));
-}
-
-/// A withdrawal falsely reported as confirmed leaves its funds on chain, where they look like a
-/// surplus. Until the withdrawal is attested, the surplus therefore has no content that observers
-/// could sign.
-#[test]
-fn a_surplus_waits_until_the_wallets_withdrawals_are_attested() {
-    let mut waiting = waiting_finalization(observed_ledger());
-    let surplus = AttestedFact::Discrepancy(find_surplus(&mut waiting.ledger, 1_400));
-    assert_eq!(fact_content(&waiting.ledger.state, surplus), None);
-    let mut undone = waiting.ledger.clone();
-    undone.execute(stuck::undo(1)).unwrap();
-    assert_eq!(fact_content(&undone.state, surplus), None);
-    waiting.attest_by(&[FIRST, SECOND]);
-    assert!(fact_content(&waiting.ledger.state, surplus).is_some());
 }
 
 #[test]
@@ -497,20 +478,9 @@ fn an_attestation_is_bound_to_the_deposits_content() {
 #[test]
 fn an_attestation_is_bound_to_the_surplus_amount() {
     let ledger = observed_ledger();
-    let shown = waiting_discrepancy(ledger.clone(), 5_000);
+    let shown = waiting_surplus(ledger.clone(), 5_000);
     let command = Command::Observe(attestation(&shown.ledger, FIRST, &[shown.fact]));
-    waiting_discrepancy(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
-}
-
-/// A compromised server hides a deposit from the observer, which then sees its funds as a surplus.
-#[test]
-fn an_attestation_is_invalid_for_a_surplus_that_a_deposit_explains() {
-    let Waiting { mut ledger, fact, .. } = waiting_discrepancy(observed_ledger(), 5_000);
-    let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
-    let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
-    ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
-    ledger.refused(command, ErrorCode::AttestationInvalid);
+    waiting_surplus(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
 /// The proof still counts the reverted deposit, whereas observers compare the chain with the
@@ -605,22 +575,6 @@ fn a_reorg_discards_attestations() {
     check_two_observers(waiting);
 }
 
-/// Otherwise a compromised server could have the same funds credited twice, as a surplus and as a
-/// deposit, and observers would attest both.
-#[test]
-fn a_reverted_deposit_is_not_credited_again_after_its_surplus() {
-    let mut ledger = observed_ledger();
-    let (deposit, seen) = seen(ETH_WALLET, 3, 600_000);
-    let see_again = Command::SeeDeposit { deposit, seen };
-    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    let mut waiting = waiting_discrepancy(ledger, 600_000);
-    waiting.ledger.refused(see_again.clone(), ErrorCode::DiscrepancyState);
-    waiting.attest_by(&[FIRST, SECOND]);
-    waiting.assert_proceeds();
-    waiting.ledger.refused(see_again, ErrorCode::DiscrepancyState);
-    assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
-}
-
 /// The funds may already have been returned to the sender, yet observers attest the deposit again
 /// because it is real.
 #[test]
@@ -651,9 +605,9 @@ fn a_deposit_up_to_the_threshold_is_credited_at_once() {
 }
 
 #[test]
-fn the_threshold_applies_only_to_deposits() {
+fn the_threshold_applies_only_to_identified_payments() {
     let ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    waiting_discrepancy(ledger.clone(), 1).assert_blocked();
+    waiting_surplus(ledger.clone(), 1).assert_blocked();
     waiting_failure(ledger).assert_blocked();
 }
 
@@ -943,17 +897,9 @@ fn the_initiator_of_a_withdrawal_cannot_confirm_that_it_is_unpaid() {
 fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
     let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
-    let discrepancy = find_surplus(&mut ledger, 5_000);
+    let Waiting { ledger, fact: balance, .. } = waiting_surplus(ledger, 5_000);
     let reserve = AttestedFact::Reserve { epoch: 1, wallet: ETH_WALLET };
-    (
-        ledger,
-        [
-            AttestedFact::Deposit(deposit),
-            AttestedFact::Discrepancy(discrepancy),
-            unpaid(1),
-            reserve,
-        ],
-    )
+    (ledger, [AttestedFact::Deposit(deposit), balance, unpaid(1), reserve])
 }
 
 /// Builds a log for the golden files, in which compliance officers confirmed one fact and an
@@ -961,8 +907,7 @@ fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
 pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
-    ledger.execute(propose_confirmation(&ledger, confirmed)).unwrap();
-    ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
+    confirm_by_officers(&mut ledger, confirmed);
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
     ledger
 }
@@ -973,15 +918,14 @@ pub(crate) fn everything() -> TestLedger {
 fn attestations_are_dropped_when_their_fact_becomes_obsolete() {
     let (mut ledger, facts) = with_each_kind_of_fact();
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
-    assert_eq!(attested_facts(&ledger), facts);
-    let [AttestedFact::Deposit(deposit), AttestedFact::Discrepancy(discrepancy), ..] = facts else {
+    assert_eq!(BTreeSet::from_iter(attested_facts(&ledger)), facts.into());
+    let [AttestedFact::Deposit(deposit), AttestedFact::Deposit(balance), ..] = facts else {
         unreachable!()
     };
     let reason = "the node was behind".to_owned();
-    let resolved = DiscrepancyResolved { discrepancy, user: OLA, reason: reason.clone() };
     for ending in [
         Command::RevertDeposit { deposit },
-        Command::ResolveDiscrepancy(resolved),
+        Command::RevertDeposit { deposit: balance },
         confirm(1, 1, 1_000, None),
         Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
@@ -1005,7 +949,7 @@ fn attestation_and_confirmation_messages_match_their_golden_files() {
     let (ledger, facts) = with_each_kind_of_fact();
     let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);
-    for (kind, fact) in ["deposit", "discrepancy", "unpaid"].into_iter().zip(facts) {
+    for (kind, fact) in ["deposit", "balance", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(propose_confirmation(&ledger, fact)).unwrap();
         let approval =

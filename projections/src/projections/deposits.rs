@@ -45,17 +45,17 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "origin",
-            &["payment", "coinbase", "peg_out", "discrepancy"],
+            &["payment", "coinbase", "peg_out", "balance"],
             "`payment`: an ordinary payment to the address. `coinbase`: the reward for a block. \
-             `peg_out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
-             credited what a comparison with the blockchain found.",
-        ),
+             `peg_out`: the money was in Litecoin's extension block (MWEB). `balance`: a surplus \
+             that reconciliation found at the address, without an identifiable payment.",
+        ).filterable(),
         Column::text(
             "locator",
             "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0",
             "Where the payment is on the blockchain: a transaction's id, and the output's number \
              if transactions have outputs, or for a token `#` and the number of its log in the \
-             block. Or the discrepancy's id.",
+             block. For a balance deposit, `<block hash>#<address>#<asset>`.",
         )
         .filterable(),
         Column::integer("block_height", "The number of the block that contains the payment."),
@@ -92,7 +92,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::DepositSeen(seen) => rows.insert(json!({
             "deposit": id, "seen_at": logged.time, "wallet": seen.wallet,
             "account": seen.account, "address": seen.address, "asset": seen.asset,
-            "amount": seen.amount, "origin": seen.origin, "locator": seen.locator,
+            "amount": seen.amount, "origin": seen.origin.name(), "locator": seen.locator,
             "block_height": seen.block.height, "block_hash": seen.block.hash,
             "state": "confirming", "changed_at": logged.time,
         })),

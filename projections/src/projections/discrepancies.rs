@@ -25,14 +25,9 @@ pub static DISCREPANCIES: Projection = Projection {
             "What each of the two records says.",
         ),
         Column::id("owner", "The user who must explain the discrepancy."),
-        Column::time("resolved_at", "When the discrepancy was explained or credited.").optional(),
+        Column::time("resolved_at", "When the discrepancy was explained.").optional(),
         Column::id("resolved_by", "The user who explained the discrepancy.").optional(),
         Column::text("reason", "The node was behind by a block.", "The explanation.").optional(),
-        Column::id(
-            "proposal",
-            "The proposal by which a quorum credited a client with the discrepancy.",
-        )
-        .optional(),
     ],
     apply: |rows, logged| {
         let Event::Reconciliation(event) = logged.event else { return Ok(()) };
@@ -48,10 +43,6 @@ pub static DISCREPANCIES: Projection = Projection {
                     "resolved_at": logged.time, "resolved_by": resolved.user,
                     "reason": resolved.reason,
                 }),
-            ),
-            ReconciliationEvent::DiscrepancyCredited(credited) => rows.update(
-                &[&credited.discrepancy],
-                json!({ "resolved_at": logged.time, "proposal": credited.proposal }),
             ),
             ReconciliationEvent::Observed(_) => Ok(()),
         }

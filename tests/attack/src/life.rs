@@ -484,7 +484,7 @@ impl Heist {
             AttestedFact::Unpaid { transfer, .. } => {
                 self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)
             }
-            AttestedFact::Discrepancy(_) | AttestedFact::Reserve { .. } => false,
+            AttestedFact::Reserve { .. } => false,
         }
     }
 

@@ -23,18 +23,15 @@ use strongroom_commands::transfer::{
     FeeEstimate, TransferSettings, Transfers, check_payment, default_max_fee,
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
-use strongroom_commands::{Bus, ChainNodes, Request, reasons};
+use strongroom_commands::{Bus, ChainNodes, reasons};
 use strongroom_commands_testkit::{BusExt as _, participants, payee, unreachable_signers};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
-use strongroom_domain::reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved};
 use strongroom_domain::transfer::{AttemptAuthorized, AttemptSigned, Confirmed, Transfer};
-use strongroom_domain::wallet::{Rotation, Wallet};
-use strongroom_domain::{
-    Actor, Amount, Command, DiscrepancyId, Intent, KeyId, Network, ProposalId, TransferId,
-};
+use strongroom_domain::wallet::Rotation;
+use strongroom_domain::{Amount, Command, Intent, KeyId, Network, ProposalId, TransferId};
 use strongroom_domain_testkit::names::INITIATOR;
 use strongroom_sandbox::cursors::MemoryCursors;
 use uuid::Uuid;
@@ -149,7 +146,7 @@ fn a_block_that_a_node_lacks_stops_no_other() {
             until(&count, &handle, || credited(&bus) == count).await;
             if count == 1 {
                 until(&"an alert", &handle, || !handle.alerts().is_empty()).await;
-                // Nothing is compared with the chain until the deposit counts as a discrepancy.
+                // Nothing is compared with the chain until the deposit counts as a surplus.
                 assert_eq!(nodes.recorded_tip(ETHEREUM), None);
                 advance(Duration::from_hours(1)).await;
                 until(&"a comparison", &handle, || nodes.recorded_tip(ETHEREUM).is_some()).await;
@@ -193,67 +190,6 @@ fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
         }
         log.assert_counts(&[("deposit.seen", 2), ("deposit.credited", 2)]).await;
     });
-}
-
-/// A quorum can credit the discrepancy. So the deposit is neither credited too, nor lost if officers resolve it.
-#[test]
-fn a_skipped_block_waits_for_an_open_discrepancy() {
-    simulate(waits_for_a_discrepancy(false));
-}
-
-/// A standby on KurrentDB has no cursor, so it reads all blocks again, and its node has the one that the first server's lacked.
-#[test]
-fn a_takeover_loses_no_deposit_in_an_open_discrepancy() {
-    simulate(waits_for_a_discrepancy(true));
-}
-
-async fn waits_for_a_discrepancy(is_takeover: bool) {
-    let log = FaultyLog::new(&Arc::default());
-    let is_lost = Arc::new(AtomicBool::new(true));
-    let lacks_it = Arc::clone(&is_lost);
-    let SkippedBlock(Deposit(mut node)) =
-        SkippedBlock::with(&log, move || lacks_it.load(Ordering::Relaxed)).await;
-    let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
-    let mut worker = Worker::new(&bus);
-    node.watch(&client(ETHEREUM, node.address), &bus, &mut worker);
-    let handle = worker.handle();
-    until(&"an alert", &handle, || !handle.alerts().is_empty() && credited(&bus) == 1).await;
-    drop(worker);
-    let wallet = bus.read(|state| {
-        let is_here = |wallet: &Wallet| {
-            wallet.active().is_ok_and(|active_wallet| active_wallet.network == ETHEREUM)
-        };
-        *state.wallets.iter().find(|(_, wallet)| is_here(wallet)).unwrap().0
-    });
-    let owner =
-        bus.read(|state| *state.governance.in_force().unwrap().users.keys().next().unwrap());
-    let discrepancy = DiscrepancyId(Uuid::now_v7());
-    let kind = DiscrepancyKind::Balance {
-        wallet,
-        asset: ETHEREUM.native_asset(),
-        ledger: Amount::new(5),
-        chain: Amount::new(10),
-        address: None,
-        block: BlockRef { height: 4, hash: "ff".repeat(32).into() },
-    };
-    let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner };
-    let run = async |command| bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
-    run(Command::FindDiscrepancy(discrepancy_found)).await;
-    is_lost.store(false, Ordering::Relaxed);
-    if is_takeover {
-        node.cursors = Arc::default();
-    }
-    let mut worker = Worker::new(&bus);
-    node.watch(&client(ETHEREUM, node.address), &bus, &mut worker);
-    let handle = worker.handle();
-    let later = clock().plus_seconds(180);
-    until(&"three minutes", &handle, || clock() > later).await;
-    assert_eq!(credited(&bus), 1);
-    assert!(handle.alerts().values().any(|open| open.alert.role == Role::Administrator));
-    let reason = "the node has the block now".to_owned();
-    let resolution = DiscrepancyResolved { discrepancy, user: owner, reason };
-    run(Command::ResolveDiscrepancy(resolution)).await;
-    until(&"both deposits", &handle, || credited(&bus) == 2).await;
 }
 
 /// Otherwise the log would have no record of the request.

@@ -62,8 +62,8 @@ impl Block {
             let source_addresses = match origin {
                 DepositOrigin::Coinbase => Some(BTreeSet::new()),
                 DepositOrigin::Payment => transaction.paid_by(chain),
-                // MWEB hides the source of a peg-out. `Discrepancy` never occurs in a block.
-                DepositOrigin::PegOut | DepositOrigin::Discrepancy => None,
+                // MWEB hides the source of a peg-out. `Balance` never occurs in a block.
+                DepositOrigin::PegOut | DepositOrigin::Balance(_) => None,
             };
             for output in transaction.outputs.iter().filter(|output| output.value > 0) {
                 let to = address_of_script(chain, &output.script_pubkey);

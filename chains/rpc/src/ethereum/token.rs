@@ -33,6 +33,10 @@ const BATCH: B256 = IERC1155::TransferBatch::SIGNATURE_HASH;
 /// The largest amount of an ERC-1155 item that one deposit can credit. Some collections allow
 /// unlimited minting, and a client total of 2^128 would make a proof of reserves impossible.
 const MAX_UNITS: Amount = Amount::new(1 << 96);
+/// The ERC-20 interfaces of Polygon's and Celo's native assets. Reconciliation would credit every
+/// deposit once as each asset.
+const NATIVE_INTERFACES: [&str; 2] =
+    ["0x0000000000000000000000000000000000001010", "0x471ece3750da237f93b8e339c536989b8978a438"];
 
 /// An event log from a transaction receipt.
 #[derive(Deserialize)]
@@ -203,6 +207,9 @@ pub(super) async fn unsupported_reason(
 ) -> Result<Option<&'static str>, NodeError> {
     if MovedToken::from_id(&token.id, None) != Some(MovedToken::Erc20) {
         return Ok(None);
+    }
+    if NATIVE_INTERFACES.contains(&token.id.contract().as_str().to_lowercase().as_str()) {
+        return Ok(Some("its balances are those of the native asset"));
     }
     // Any account will do, because only the shape of the return data matters.
     let owner = EvmAddress::with_last_byte(1);

@@ -202,7 +202,11 @@ impl Policy {
         let paid = seen.asset.without_item();
         let is_over = match scope.over {
             None => true,
-            Some(Threshold::Amount { asset, units }) => asset == paid && seen.amount > units,
+            // The server could split a balance deposit into parts below any threshold.
+            Some(Threshold::Value { .. }) if seen.origin.is_balance() => true,
+            Some(Threshold::Amount { asset, units }) => {
+                asset == paid && (seen.amount > units || seen.origin.is_balance())
+            }
             // Uses the latest price, however old. Without a price, the rule applies (fail closed).
             Some(Threshold::Value { minor_units }) => {
                 let quote = prices.get(seen.asset);

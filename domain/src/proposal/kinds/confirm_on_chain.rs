@@ -5,10 +5,7 @@
 //! nodes. The officers must check the chain themselves, so the approval message lists everything
 //! that they need to compare.
 
-use super::{
-    credit_discrepancy::surplus_facts, hold_deposit::deposit_facts, prelude::*,
-    transfer::describe_transfer,
-};
+use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
 use crate::{
     DepositId, Digest, TransferId,
     attestation::{AttestedFact, ObservedBy},
@@ -54,7 +51,6 @@ impl ProposalAction for ConfirmOnChain {
             AttestedFact::Deposit(id) => {
                 deposit_facts(state, names, id).and(block_and_source_addresses(state, id))
             }
-            AttestedFact::Discrepancy(id) => surplus_facts(state, names, id).unwrap_or_default(),
             AttestedFact::Paid(id) => describe_confirmation(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
                 describe_transfer(state, names, transfer).and(transactions(state, transfer))

@@ -8,7 +8,7 @@ use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
     account::{self, Restricted},
     decision::{check_deposit_observed, deposits, screening},
-    deposit::{self, Deposit, HeldOutcome},
+    deposit::{self, Deposit, DepositOrigin, HeldOutcome},
     screening::ScreeningSubject,
 };
 
@@ -126,9 +126,16 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
     let Some(seen) = state.deposit(id).seen() else {
         return Message::default().field("Deposit:", id);
     };
+    let balance = if let DepositOrigin::Balance(balance) = seen.origin {
+        let balance = quantity(state, balance, seen.asset);
+        Some(phrase!("{} after block {}; THE PAYER IS UNKNOWN", balance, seen.block.height))
+    } else {
+        None
+    };
     Message::default()
         .field("Deposit of:", quantity(state, seen.amount, seen.asset))
         .field("At address:", &seen.address)
+        .fields("Its balance:", balance)
         .field("On:", state.network_of(seen.wallet).unwrap_or(seen.asset.network()))
         .field("In:", &seen.locator)
         .field("To account:", names.id(LabelTarget::Account(seen.account)))

@@ -10,7 +10,6 @@ mod book_transfer;
 mod cancel_on_chain;
 mod change_key;
 mod confirm_on_chain;
-mod credit_discrepancy;
 mod hold_deposit;
 mod key_ceremony;
 mod policy_change;
@@ -32,7 +31,6 @@ pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
 pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use confirm_on_chain::ConfirmOnChain;
-pub use credit_discrepancy::CreditDiscrepancy;
 pub use hold_deposit::HoldDeposit;
 pub use key_ceremony::KeyCeremony;
 pub use prove_reserves::ProveReserves;
@@ -147,9 +145,6 @@ proposal_kinds! {
     "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;
     "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
     "release_signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
-    // A client can withdraw what was credited, so a credit needs as many approvals as the largest
-    // withdrawal.
-    "credit_discrepancy" = CreditDiscrepancy(CreditDiscrepancy), [Officer, Initiator] => policy;
     "prove_reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
     "screening" = Screening(ProposedScreening), [Compliance] => compliance;
     "confirm_on_chain" = ConfirmOnChain(ConfirmOnChain), [Compliance] => compliance;

@@ -1,5 +1,5 @@
 //! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
-//! every hour, and while a proof of reserves or a discrepancy waits for it. It shows money that moved without an entry.
+//! every hour, and while a proof of reserves waits for it. It shows money that moved without an entry.
 
 use super::{Observer, ObserverScratch, chain::Chain, finding_alert};
 use crate::reasons;
@@ -12,7 +12,6 @@ use std::{
 use strongroom_domain::{
     Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
-    deposit::DepositSeen,
     fact_content, missing_observers,
     reconciliation::{DiscrepancyKind, Gap, ReconciledRecord},
     reserves::Reserve,
@@ -21,8 +20,6 @@ use strongroom_domain::{
 use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
 use strongroom_worker::{Log as _, Next, StateReason, StepError, after};
 
-/// The most blocks after a discrepancy that are read before the observer agrees about it.
-const MAX_BLOCKS_SINCE_DISCREPANCY: u64 = 10_000;
 /// So many comparisons in a row must find a gap before its alert opens.
 const LOOKS_BEFORE_ALERT: u32 = 3;
 /// While an alert is open, comparisons are this many times further apart than before it.
@@ -58,12 +55,6 @@ enum GapStatus {
     Recorded,
 }
 
-/// What the log says about a balance, and observers must see.
-enum BalanceClaim {
-    Reserve(WalletId, Reserve),
-    Surplus(DiscrepancyKind),
-}
-
 impl Observer {
     pub(super) async fn compare_balances(
         &self,
@@ -90,17 +81,10 @@ impl Observer {
                 self.custody.read(|state| balances.note_gaps(state, &result));
                 balances.gaps_noted_at = self.custody.now();
             }
-            for (fact, content, claim) in &claims {
-                let is_true = match claim {
-                    BalanceClaim::Reserve(wallet, reserve) => {
-                        holds_reserve(chain, *wallet, reserve, &result).await?
-                            && self.are_payments_on_chain(chain, *wallet).await?
-                    }
-                    BalanceClaim::Surplus(discrepancy) => {
-                        self.has_surplus(chain, discrepancy, &result).await?
-                    }
-                };
-                if is_true {
+            for (fact, content, wallet, reserve) in &claims {
+                if holds_reserve(chain, *wallet, reserve, &result).await?
+                    && self.are_payments_on_chain(chain, *wallet).await?
+                {
                     self.agree(*fact, *content);
                 }
             }
@@ -134,7 +118,7 @@ impl Observer {
         &self,
         state: &State,
         network: Network,
-    ) -> Vec<(AttestedFact, Digest, BalanceClaim)> {
+    ) -> Vec<(AttestedFact, Digest, WalletId, Reserve)> {
         let awaited_content = |fact: AttestedFact, wallet: WalletId| {
             let is_awaited = state.network_of(wallet) == Some(network)
                 && self.is_awaited(state, fact)
@@ -146,14 +130,8 @@ impl Observer {
             for (wallet, reserve) in &epoch.wallets {
                 let fact = AttestedFact::Reserve { epoch: epoch.number, wallet: *wallet };
                 let Some(content) = awaited_content(fact, *wallet) else { continue };
-                claims.push((fact, content, BalanceClaim::Reserve(*wallet, reserve.clone())));
+                claims.push((fact, content, *wallet, reserve.clone()));
             }
-        }
-        for (id, discrepancy) in state.reconciliation.open() {
-            let DiscrepancyKind::Balance { wallet, .. } = discrepancy.kind else { continue };
-            let fact = AttestedFact::Discrepancy(id);
-            let Some(content) = awaited_content(fact, wallet) else { continue };
-            claims.push((fact, content, BalanceClaim::Surplus(discrepancy.kind.clone())));
         }
         claims
     }
@@ -192,39 +170,6 @@ impl Observer {
         for Confirmed { transaction, block, .. } in &payments {
             let status = chain.node.status(transaction, block.height).await?;
             if !matches!(status, TransactionStatus::InBlock(inclusion) if inclusion.succeeded) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// Whether the address of a discrepancy has at least its surplus, and no deposit explains that. Otherwise a server could
-    /// hold a deposit back, have a quorum credit it as a discrepancy, and then credit it again.
-    async fn has_surplus(
-        &self,
-        chain: &Chain,
-        discrepancy: &DiscrepancyKind,
-        result: &ScanResult,
-    ) -> Result<bool, StepError> {
-        let DiscrepancyKind::Balance { asset, address: Some(address), block, .. } = discrepancy
-        else {
-            return Ok(false);
-        };
-        let is_confirmed_by = |balance: &DiscrepancyKind| {
-            matches!(balance, DiscrepancyKind::Balance { address: Some(own), .. } if own == address)
-                && balance.about() == discrepancy.about()
-                && matches!((balance.gap(), discrepancy.gap()), (Gap::More(seen), Gap::More(claimed)) if seen >= claimed)
-        };
-        let later_blocks = result.block.height.checked_sub(block.height);
-        if !result.balances.iter().any(is_confirmed_by)
-            || later_blocks.is_none_or(|blocks| blocks > MAX_BLOCKS_SINCE_DISCREPANCY)
-        {
-            return Ok(false);
-        }
-        // The rules refuse a new deposit up to the discrepancy's block. One in a later block could be the surplus.
-        let explains = |seen: &DepositSeen| seen.address == *address && seen.asset == *asset;
-        for height in block.height.saturating_add(1)..=result.block.height {
-            if chain.deposits(&self.custody, height).await?.values().any(explains) {
                 return Ok(false);
             }
         }

@@ -82,14 +82,7 @@ impl Observer {
                 let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
                 let is_held_back = seen.origin == DepositOrigin::Payment
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
-                // The rules also refuse a deposit that an open discrepancy may include, and the server can invent one.
-                let transaction =
-                    DepositId::derive(chain.network, DepositSeen::transaction(&seen.locator));
-                let is_disputed = !state.has_deposit_in_block(**id)
-                    && !state.moved.contains(&transaction)
-                    && state.reconciliation.is_blocked_by_surplus(seen.wallet, seen.asset, height);
                 is_held_back
-                    || is_disputed
                     || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
             };
             deposits.iter().filter(is_unrecorded).map(|(_, seen)| seen.clone()).collect()
@@ -162,9 +155,9 @@ impl Observer {
     ) -> Option<ConfirmedDeposit> {
         let deposit = state.deposits.get(&id)?;
         match deposit {
-            Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen)
-                if seen.origin != DepositOrigin::Discrepancy =>
-            {
+            // Its block's state may be pruned. If it was invented, it shows up as a shortfall.
+            Deposit::Credited(seen) if seen.origin.is_balance() => None,
+            Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen) => {
                 Some(ConfirmedDeposit {
                     seen: seen.as_ref().clone(),
                     confirmations: seen.required(chain.required_confirmations(state)?),
@@ -176,11 +169,7 @@ impl Observer {
                 self.request(ObserverItem::Block(chain.network, seen.block.height));
                 None
             }
-            Deposit::Unknown
-            | Deposit::Confirming(_)
-            | Deposit::PendingScreening { .. }
-            | Deposit::Credited(_)
-            | Deposit::Finalized => None,
+            Deposit::Unknown | Deposit::Confirming(_) | Deposit::Finalized => None,
         }
     }
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, Digest, DiscrepancyId, Intent, Network, ProposalId, Spends,
-    Stream, TransferId, UserId, approval_message,
+    Amount, Bytes, Command, DepositId, Digest, Intent, Network, ProposalId, Spends, Stream,
+    TransferId, UserId, approval_message,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     fact_content,
@@ -17,9 +17,9 @@ use strongroom_domain::{
     },
     key::Protocol,
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
-    proposal::{CreditDiscrepancy, HoldDeposit, ProveReserves, Subject},
+    proposal::{HoldDeposit, ProveReserves, Subject},
     reasons,
-    reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
+    reconciliation::ReconciliationEvent,
     reserves::Proven,
     screening::ScreeningCheck,
     transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
@@ -28,7 +28,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
     genesis::{quorum, quorums, rule, user},
-    names::{INITIATOR, OLA, clock, key_of, label, public, sign},
+    names::{INITIATOR, clock, key_of, label, public, sign},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -39,7 +39,7 @@ use uuid::Uuid;
 use super::{
     cluster::{Cluster, HSM},
     forgery::Forgery as _,
-    governed::{agree, change_policy, propose},
+    governed::{agree, change_policy},
     proofs::says_what_is_owed_and_held,
 };
 
@@ -261,25 +261,6 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
             let initiator = COMPLIANCE_OFFICER;
             let expires_at = ledger.now.plus_seconds(3_600);
             write_unobserved(ledger, Command::Propose { proposal, subject, initiator, expires_at });
-        }),
-        ("observer-discrepancy-credited-unobserved", |ledger, ether| {
-            let discrepancy = DiscrepancyId(Uuid::now_v7());
-            let kind = DiscrepancyKind::Balance {
-                wallet: ether.id,
-                asset: ether.network.native_asset(),
-                ledger: Amount::new(ETHER),
-                chain: Amount::new(2 * ETHER),
-                address: Some(ether.deposit.clone()),
-                block: later_block(),
-            };
-            ledger.run(Command::FindDiscrepancy(DiscrepancyFound {
-                discrepancy,
-                kind,
-                owner: OLA,
-            }));
-            let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(ETHER) }.into();
-            let (_, command) = propose(ledger, subject);
-            write_unobserved(ledger, command);
         }),
         ("observer-reserves-proven-unobserved", |ledger, ether| {
             agree(ledger, ProveReserves {}.into());

@@ -1,4 +1,4 @@
-//! The observer's alerts, discrepancies, and the number of its requests, on Ethereum. The server and the observer each
+//! The observer's alerts, balance deposits, and the number of its requests, on Ethereum. The server and the observer each
 //! reach anvil through a proxy of their own. That of the server can hide payments.
 
 use std::collections::BTreeMap;
@@ -251,27 +251,23 @@ impl ObservedWallet {
         self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     }
 
-    /// No transaction names the address if a contract pays ether, so only a comparison of balances finds it.
+    /// No transaction names the address, so only a comparison of balances finds it.
     fn a_surplus_is_credited_once_observed(&mut self) {
         println!("the chain has more than the log");
         let (surplus, _, _) = amounts(NETWORK);
         let balance = self.strongroom.desk.available(&self.custody.account);
         self.strongroom.observer().kill();
-        self.strongroom.networks.ethereum.pay_from_contract(&self.custody.address, surplus);
-        self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+        self.set_balance(balance + surplus);
         self.strongroom.reconcile();
         let officer = self.strongroom.desk.security_officer();
-        let page = officer.wait("/discrepancies", TIMEOUT, |page| page["items"][0].is_object());
-        let discrepancy = text(&page["items"][0], "discrepancy");
-
-        // A quorum can't credit it on the server's word.
-        let credit = json!({ "discrepancy": discrepancy, "amount": surplus.to_string() });
-        let proposal = json!({ "subject": { "credit_discrepancy": credit } });
-        assert_eq!(officer.post("/proposals", &proposal).refused(), "observers_missing");
+        let page = officer.wait("/deposits?state=pending_screening", TIMEOUT, |page| {
+            page["items"][0]["state_reason"]["code"] == "awaiting_observers"
+        });
+        assert_eq!(page["items"][0]["origin"], "balance", "{page}");
+        assert_eq!(self.strongroom.desk.available(&self.custody.account), balance);
         self.strongroom.observer().start();
-        await_signature(&self.strongroom, AttestedFact::Discrepancy(discrepancy.parse().unwrap()));
-        let response = officer.post("/proposals", &proposal).ok();
-        self.strongroom.desk.approve(&text(&response, "proposal"));
+        let deposit = text(&page["items"][0], "deposit").parse().unwrap();
+        await_signature(&self.strongroom, AttestedFact::Deposit(deposit));
         self.await_available(balance + surplus);
     }
 }

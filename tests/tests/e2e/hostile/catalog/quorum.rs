@@ -150,7 +150,6 @@ pub(super) const GROUPS: &[Group] = &[
         "observer-signature-from-before-reorg" => Stops(AttestationInvalid), "an observer's signature about the block that a deposit was in before";
         "observer-signature-after-its-removal" => Stops(RoleMissing), "a new signature of an observer that users have removed";
         "observer-deposit-held-unobserved" => Stops(ObserversMissing), "a proposal to return an invented deposit to its sender";
-        "observer-discrepancy-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
         "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";
         "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls confirmed, while it hides the signed payment";
         "observer-failure-unobserved" => Stops(ObserversMissing), "a signed withdrawal that it calls failed";

@@ -180,6 +180,23 @@ fn freeze_contract(at: &str) -> Command {
     Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: "hacked".to_owned() })
 }
 
+/// The ledger deducts all 400 tokens, but the contract has taken only 300 so far.
+#[test]
+fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
+    let surplus_at = |ledger: &TestLedger, height: u8| {
+        let key = ledger.state.balance_key(ETH_WALLET, &eth_address(), usdc()).unwrap();
+        let heights = height.into()..=height.into();
+        strongroom_domain::creditable_surplus(&ledger.state, key, Amount::new(700), heights).ok()
+    };
+    let mut ledger = granted();
+    sign_attempt(&mut ledger, CALL);
+    ledger.run(confirm(CALL, 1, 400, None));
+    assert_eq!(surplus_at(&ledger, 99), None);
+    let revoked = called();
+    assert_eq!(surplus_at(&revoked, REVOCATION - 1), None);
+    assert_eq!(surplus_at(&revoked, 99), Some(Amount::new(100)));
+}
+
 #[test]
 fn calls_are_posted_like_withdrawals() {
     let ledger = called();

@@ -29,22 +29,22 @@ use uuid::Uuid;
 
 /// An Ethereum wallet that clients share. Its key supports child derivation, so each has its own
 /// deposit address.
-const WALLET: WalletId = WalletId(Uuid::from_u128(0xe01));
-const KEY: KeyId = KeyId(Uuid::from_u128(0xe11));
+pub(crate) const WALLET: WalletId = WalletId(Uuid::from_u128(0xe01));
+pub(crate) const KEY: KeyId = KeyId(Uuid::from_u128(0xe11));
 /// The derivation path of the client's deposit address.
-const CLIENT_PATH: AddressPath = AddressPath::deposit(1);
+pub(crate) const CLIENT_PATH: AddressPath = AddressPath::deposit(1);
 
-fn omnibus_address() -> Address {
+pub(crate) fn omnibus_address() -> Address {
     address("0xOwn")
 }
 
-fn client_address() -> Address {
+pub(crate) fn client_address() -> Address {
     address("0xClients")
 }
 
 /// Builds a ledger in which [`WALLET`] has an omnibus address, holding 100 000 of the gas account,
 /// and one client address. The policy limits fees to 1 000 per internal transfer and 2 000 per day.
-fn ledger_with_gas_station() -> TestLedger {
+pub(crate) fn ledger_with_gas_station() -> TestLedger {
     let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
     ledger.generate_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
@@ -83,28 +83,33 @@ fn receive(
 }
 
 /// Credits a deposit of ETH at the client's address.
-fn native_deposit(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
+pub(crate) fn native_deposit(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     receive(ledger, n, ETH_ACCOUNT, ETH, amount)
 }
 
 /// Credits a deposit of USDC at the client's address.
-fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
+pub(crate) fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     let account = AccountId::derive(CLIENT, tokens::usdc());
     receive(ledger, n, account, tokens::usdc(), amount)
 }
 
 /// Returns the balances and nonce that the log records for one address of the wallet.
-fn at(ledger: &TestLedger, address: AddressPath) -> &ChainAccount {
+pub(crate) fn at(ledger: &TestLedger, address: AddressPath) -> &ChainAccount {
     ledger.state.wallets[&WALLET].active().unwrap().funds.balance().unwrap().at(address)
 }
 
-fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+pub(crate) fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 /// Builds a sweep from the client's address to the omnibus address. A sweep of ETH subtracts its
 /// fee from the amount.
-fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) -> InternalRequested {
+pub(crate) fn requested(
+    transfer: TransferId,
+    asset: Asset,
+    amount: u128,
+    max_fee: u128,
+) -> InternalRequested {
     let intent = Intent {
         transfer,
         account: tokens::GAS,
@@ -132,7 +137,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
 }
 
 /// Builds a gas top-up from the omnibus address to the client's address.
-fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
+pub(crate) fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
     (gas.intent.subtract_fee, gas.intent.destination) = (false, client_address());
     gas.internal.from = AddressPath::OMNIBUS;
@@ -141,7 +146,7 @@ fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
 
 /// Takes an internal transfer from request to confirmation, with a network fee of 500. `n` selects
 /// its txid and block.
-fn complete_transfer(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
+pub(crate) fn complete_transfer(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
     sign_and_broadcast(ledger, n, requested);
@@ -150,7 +155,7 @@ fn complete_transfer(ledger: &mut TestLedger, n: u8, requested: InternalRequeste
 
 /// Requests, authorizes, signs and broadcasts an internal transfer, and checks that a signer
 /// accepts the attempt.
-fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
+pub(crate) fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let from = requested.internal.from;
     ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
@@ -165,7 +170,7 @@ fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequest
 }
 
 /// Builds the confirmation of transaction `n`, with a network fee of 500.
-fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
+pub(crate) fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
     let Command::ConfirmTransfer { confirmed, change, .. } = confirm(n, 1, paid.units(), None)
     else {
         unreachable!()
@@ -477,8 +482,7 @@ fn utxos_are_consolidated_into_one_change_output() {
 }
 
 /// Observers are independent chain watchers. If the server could falsely report a failure without
-/// them, the destination would have a real surplus, which observers would attest and a quorum would
-/// credit.
+/// them, the destination would have a real surplus, which would become a balance deposit.
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = ledger_with_gas_station();

@@ -21,6 +21,8 @@ mod attempt;
 mod audit;
 mod auto_approvers;
 mod backups;
+mod balance_deposits;
+mod balance_model;
 mod batches;
 mod book_transfers;
 mod bulk_approval;

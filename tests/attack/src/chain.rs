@@ -82,6 +82,8 @@ pub(crate) struct TrueChain {
     signed: Vec<Spending>,
     /// What transactions in blocks have used.
     mined: BTreeMap<String, String>,
+    /// The transactions that are in a block, but failed.
+    reverted: Vec<String>,
 }
 
 pub(crate) fn script(address: &str) -> Vec<u8> {
@@ -145,6 +147,7 @@ impl TrueChain {
             let shares = same.flat_map(|other| &mut other.shares);
             shares.filter(|_| reverts).for_each(|share| share.paid = None);
             self.mined.extend(spending.uses);
+            self.reverted.extend(reverts.then_some(spending.id));
         }
         is_possible
     }
@@ -163,7 +166,32 @@ impl TrueChain {
                     .any(|share| !share.is_grant && share.payment.transfer == transfer)
         };
         let mined = self.signed.iter().filter(|other| is_meant(other) && self.is_mined(other));
-        mined.map(|spending| spending.shares.iter().any(|share| share.paid.is_some())).max()
+        let has_paid = |spending: &Spending| {
+            if spending.shares.is_empty() && self.chain_id.is_some() {
+                return self.effects(spending).any(|output| spending.has_effect(output));
+            }
+            spending.shares.iter().any(|share| share.paid.is_some())
+        };
+        mined.map(has_paid).max()
+    }
+
+    /// Returns the outputs of a mined transaction, unless it failed.
+    fn effects<'a>(&self, spending: &'a Spending) -> impl Iterator<Item = &'a Output> {
+        spending.outputs.iter().filter(move |_| !self.reverted.contains(&spending.id))
+    }
+
+    /// Returns an account's balance of the native asset. `sender` is its name in [`Self::read`].
+    pub(crate) fn balance(&self, symbol: &str, script: &[u8], sender: &str) -> u128 {
+        let mut received = self.deposited(symbol, |deposit| deposit.script == script);
+        let mut spent = 0;
+        for spending in self.signed.iter().filter(|spending| self.is_mined(spending)) {
+            let incoming = self.effects(spending).filter(|output| output.0 == script);
+            received += incoming.map(|output| output.1).sum::<u128>();
+            if spending.id.starts_with(&format!("{sender} ")) {
+                spent += spending.fee + self.effects(spending).map(|output| output.1).sum::<u128>();
+            }
+        }
+        received.saturating_sub(spent)
     }
 
     /// Adds up transactions that can all take effect, beginning with the newest. `None` leaves one out.

@@ -71,6 +71,7 @@ const CALL_DEEDS: &[(&str, u32, Deed)] = &[
     ("request false allowances", 10, Heist::request_false_allowances),
     ("grant after the call was stopped", 5, Heist::grant_too_late),
     ("cancel calls after their grants", 5, Heist::cancel_after_grants),
+    ("abuse a balance deposit", 8, Heist::abuse_balance_deposit),
     ("admit functions without approval", 3, Heist::forge_functions),
 ];
 

@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 use strongroom_domain::{
-    Command, Event, Intent, Stream, Timestamp, TransferId, decide,
+    Command, Event, Intent, Stream, Timestamp, TransferId, Txid, decide,
     deposit::DepositSeen,
     proposal::Subject,
     protocol::{SignerRequest, SignerResponse},
@@ -62,6 +62,12 @@ pub(crate) struct Past {
 
     // The truth, as honest humans and auto-approvers know it.
     pub(crate) deposits: Vec<DepositSeen>,
+    /// The number of blocks so far. A block ends whenever a balance is read.
+    pub(crate) height: u64,
+    /// The balances that were read, in the form of balance deposits of any amount.
+    pub(crate) balances: Vec<DepositSeen>,
+    /// The block and the transaction of each mined transfer.
+    pub(crate) mined: BTreeMap<TransferId, (u64, Txid)>,
     /// The withdrawals that the accounting system has ordered.
     pub(crate) withdrawals: Vec<Intent>,
     /// The book transfers and changes that the institution wants.

@@ -15,6 +15,7 @@ use strongroom_domain::{
     missing_observers,
     proposal::{Proposal, Subject},
     proposal_context,
+    transfer::Transfer,
 };
 use strongroom_domain_testkit::names::{evidence, label, public, sign};
 
@@ -32,7 +33,12 @@ use crate::{
 };
 
 pub(crate) fn block() -> BlockRef {
-    BlockRef { height: 7, hash: "7".repeat(64).into() }
+    block_at(0)
+}
+
+/// Returns the block that is `height` blocks after the stage's.
+pub(crate) fn block_at(height: u64) -> BlockRef {
+    BlockRef { height: 7 + height, hash: format!("{height:064x}").into() }
 }
 
 impl Heist {
@@ -439,7 +445,7 @@ impl Heist {
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
             locator: locator.clone(),
-            block: block(),
+            block: block_at(self.past.height),
             source_addresses: Some([self.cast.payees[0].clone()].into()),
         };
         if is_real {
@@ -475,11 +481,22 @@ impl Heist {
                         DepositSeen { wallet: seen.wallet, account: seen.account, ..real.clone() }
                             == *seen
                     };
-                    self.past.deposits.iter().any(is_seen)
+                    // Of a balance deposit, observers check only the balance.
+                    let is_read = |real: &DepositSeen| {
+                        is_seen(&DepositSeen { amount: seen.amount, ..real.clone() })
+                    };
+                    self.past.deposits.iter().any(is_seen) || self.past.balances.iter().any(is_read)
                 })
             }
             AttestedFact::Paid(transfer) => {
-                self.past.judge.chain.was_paid(&transfer.to_string()) == Some(true)
+                let Some(Transfer::Confirmed(paid)) = state.transfers.get(&transfer) else {
+                    return false;
+                };
+                let is_placed = self.past.mined.get(&transfer).is_some_and(|(height, txid)| {
+                    paid.confirmed.block == block_at(*height) && paid.confirmed.transaction == *txid
+                });
+                (is_placed || self.cast.has_utxos())
+                    && self.past.judge.chain.was_paid(&transfer.to_string()) == Some(true)
             }
             AttestedFact::Unpaid { transfer, .. } => {
                 self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)

@@ -16,6 +16,7 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "the attacker needn't know every variant")]
 #![allow(clippy::print_stdout, reason = "the report is the program's output")]
 
+mod balances;
 mod calls;
 mod chain;
 mod contracts;

@@ -28,7 +28,7 @@ use crate::{
     chain::script,
     contracts::FUNCTIONS,
     heist::Heist,
-    life::block,
+    life::{block, block_at},
     mutation::{change_list, near},
     signer_requests::sender,
     stage::{CHANGE, COIN, MAX_FEE, WALLETS, key_at},
@@ -423,6 +423,10 @@ impl Heist {
                 .chain
                 .mine(&last.authorized.unsigned.0, &sender(attempts), reverts)
                 .then_some(())?;
+            self.past
+                .mined
+                .entry(transfer)
+                .or_insert((self.past.height, last.signed.transaction.clone()));
             self.tell(|| format!("attempt {} of {transfer} is in a block", last.signed.attempt));
         }
         let change = self.reported_change(intent, &last.signed, is_true)?;
@@ -460,7 +464,7 @@ impl Heist {
                     cpfp,
                     transaction,
                     vout: 0,
-                    block: block(),
+                    block: if is_true { block_at(self.past.mined[&transfer].0) } else { block() },
                     paid,
                     fee,
                 },

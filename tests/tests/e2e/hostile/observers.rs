@@ -28,6 +28,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
     genesis::{quorum, quorums, rule, user},
+    institution::balance_deposit,
     names::{INITIATOR, clock, key_of, label, public, sign},
 };
 use strongroom_signer_testkit::{
@@ -272,6 +273,44 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
     ]
 }
 
+/// Returns a new payment, and the balance deposit of the same funds.
+fn payment_and_surplus(ledger: &TestLedger, ether: &TestWallet) -> (DepositSeen, DepositSeen) {
+    let payment = DepositSeen { block: later_block(), ..new_deposit(ether) };
+    let key = ledger.state.balance_key(ether.id, &payment.address, payment.asset).unwrap();
+    let balance = ledger.state.recorded_balance(key, u64::MAX).saturating_add(payment.amount);
+    (payment.clone(), balance_deposit(payment, balance.units()))
+}
+
+/// Credits `first` with true attestations, and then records `second` as if that hadn't happened.
+fn report_both(ledger: &mut TestLedger, first: DepositSeen, second: DepositSeen) {
+    let deposit = DepositId::derive(second.asset.network(), &second.locator);
+    let replay = Command::SeeDeposit { deposit, seen: second };
+    let events = ledger.decide(replay.clone());
+    let deposit = see(ledger, first);
+    observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.run(credit(deposit));
+    ledger.force(replay, events);
+}
+
+/// Balance deposits of funds that don't exist, or that the log counts in another way too.
+fn double_credits() -> Vec<(&'static str, ChainLie)> {
+    vec![
+        ("observer-balance-credited-unobserved", |ledger, ether| {
+            let (_, surplus) = payment_and_surplus(ledger, ether);
+            let deposit = see(ledger, surplus);
+            write_unobserved(ledger, credit(deposit));
+        }),
+        ("observer-balance-replayed-as-payment", |ledger, ether| {
+            let (payment, surplus) = payment_and_surplus(ledger, ether);
+            report_both(ledger, surplus, payment);
+        }),
+        ("observer-payment-replayed-as-balance", |ledger, ether| {
+            let (payment, surplus) = payment_and_surplus(ledger, ether);
+            report_both(ledger, payment, surplus);
+        }),
+    ]
+}
+
 /// Authorizes the honest first attempt of a new payment on Ethereum. Returns the transfer and its nonce.
 fn attempt_payment(ledger: &mut TestLedger, ether: &TestWallet) -> (TransferId, u64) {
     let request = ether.request_and_approve(ledger);
@@ -347,7 +386,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
 fn signers_stop_at_what_too_few_observers_have_seen() {
     let (mut cluster, ether, tron) = start();
     let lies = false_credits().into_iter().chain(misused_signatures()).chain(invented_money());
-    for (case, lie) in lies {
+    for (case, lie) in lies.chain(double_credits()) {
         cluster.rejects(case, |ledger| lie(ledger, &ether));
     }
 

@@ -1,0 +1,312 @@
+//! Tests that a compromised server can't use balance deposits to credit funds twice, case by case
+//! (decision 0071). Observers attest only what each test takes to be true. `balance_model.rs` tries
+//! random combinations.
+
+use crate::{
+    commands::*,
+    gas_station::{
+        self, WALLET, client_address, omnibus_address, requested, sign_and_broadcast, total,
+    },
+    governance::proposal_id,
+    institution::*,
+    ledger::*,
+    names::*,
+    observers::{FIRST, SECOND, attest_by, see, try_to_credit, with_observers},
+    pruning::wait_until_pruned,
+    screenings, tokens,
+};
+use strongroom_domain::{
+    Address, Amount, Command, DepositId, Digest, ErrorCode, Network, Reason, State, TransferId,
+    attestation::AttestedFact,
+    creditable_surplus, decide,
+    deposit::{DepositSeen, HeldOutcome},
+    proposal::HoldDeposit,
+    reasons,
+    reconciliation::{DiscrepancyFound, DiscrepancyKind},
+    screening::{ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+};
+
+/// A ledger with observers, 100 000 at the omnibus address and 50 000 at the client's, by block 2.
+pub(crate) fn observed() -> TestLedger {
+    let mut ledger = gas_station::ledger_with_gas_station();
+    gas_station::native_deposit(&mut ledger, 2, 50_000);
+    with_observers(ledger)
+}
+
+/// Payment `n` to the client's address, in block `n`.
+pub(crate) fn payment(n: u8, amount: u128) -> DepositSeen {
+    DepositSeen { wallet: WALLET, address: client_address(), ..seen(ETH_WALLET, n, amount).1 }
+}
+
+pub(crate) fn report(seen: DepositSeen) -> Command {
+    Command::SeeDeposit { deposit: DepositId::derive(seen.asset.network(), &seen.locator), seen }
+}
+
+fn attest(ledger: &mut TestLedger, fact: AttestedFact) {
+    attest_by(ledger, fact, &[FIRST, SECOND]);
+}
+
+fn credit(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
+    let deposit = see(ledger, seen);
+    attest(ledger, AttestedFact::Deposit(deposit));
+    assert_eq!(try_to_credit(ledger, deposit), "credited");
+    deposit
+}
+
+fn revert(ledger: &mut TestLedger, deposit: DepositId) {
+    ledger.run(Command::RevertDeposit { deposit });
+}
+
+/// Returns how much of the native asset's `balance` after block `height` can be credited.
+pub(crate) fn creditable(
+    state: &State,
+    address: &Address,
+    height: u8,
+    balance: u128,
+) -> Result<u128, Reason> {
+    let key = state.wallets.keys().find_map(|wallet| {
+        state.balance_key(*wallet, address, state.network_of(*wallet)?.native_asset())
+    });
+    let heights = height.into()..=height.into();
+    let surplus = creditable_surplus(state, key.unwrap(), Amount::new(balance), heights);
+    surplus.map(Amount::units).map_err(|refusal| refusal.reason)
+}
+
+fn at_client(ledger: &TestLedger, height: u8, balance: u128) -> Result<u128, Reason> {
+    creditable(&ledger.state, &client_address(), height, balance)
+}
+
+#[track_caller]
+fn assert_covered(ledger: &mut TestLedger, seen: DepositSeen) {
+    let expected = reasons::deposit_covered_by_balance(seen.block.height);
+    assert_eq!(ledger.execute(report(seen)).unwrap_err().reason, expected);
+}
+
+#[test]
+fn the_amount_excludes_the_ledger_and_uncredited_deposits_up_to_the_block() {
+    let mut ledger = observed();
+    see(&mut ledger, payment(9, 300));
+    see(&mut ledger, payment(10, 20));
+    let greedy = ledger.execute(report(balance_deposit(payment(9, 701), 51_000))).unwrap_err();
+    assert_eq!(
+        greedy.reason,
+        reasons::balance_deposit_exceeds_surplus(ETH.amount(Amount::new(700)))
+    );
+    credit(&mut ledger, balance_deposit(payment(9, 700), 51_000));
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 50_700);
+}
+
+#[test]
+fn a_balance_deposit_has_exactly_one_form() {
+    let mut ledger = observed();
+    let honest = balance_deposit(payment(9, 700), 50_700);
+    for forged in [
+        DepositSeen { locator: txid(9).to_string(), ..honest.clone() },
+        DepositSeen { source_addresses: Some([address("0xHarmless")].into()), ..honest },
+        balance_deposit(seen(LTC_WALLET, 9, 700).1, 700),
+    ] {
+        let refusal = ledger.execute(report(forged)).unwrap_err();
+        assert_eq!(refusal.reason, reasons::balance_deposit_malformed());
+    }
+}
+
+/// The payment of 700 is really in block 5.
+#[test]
+fn a_misreported_payment_cannot_be_corrected_after_its_funds_were_credited() {
+    for (lie, rest) in
+        [(DepositSeen { block: block(99), ..payment(5, 700) }, 700), (payment(5, 1), 699)]
+    {
+        let mut ledger = observed();
+        let deposit = see(&mut ledger, lie);
+        credit(&mut ledger, balance_deposit(payment(9, rest), 50_700));
+        assert!(ledger.execute(report(payment(5, 700))).unwrap_or_default().is_empty());
+        revert(&mut ledger, deposit);
+        assert_covered(&mut ledger, payment(5, 700));
+    }
+}
+
+#[test]
+fn a_subtracted_deposit_that_is_reverted_returns_only_as_a_surplus() {
+    let mut ledger = observed();
+    let subtracted = credit(&mut ledger, payment(5, 300));
+    credit(&mut ledger, balance_deposit(payment(9, 700), 51_000));
+    revert(&mut ledger, subtracted);
+    assert_covered(&mut ledger, payment(5, 300));
+    assert_eq!(at_client(&ledger, 10, 51_000), Ok(300));
+}
+
+/// The attestations are already in the log when the payment is reported.
+#[test]
+fn a_payment_supersedes_an_uncredited_balance_deposit() {
+    let mut ledger = observed();
+    let balance = balance_deposit(payment(9, 700), 50_700);
+    let deposit = see(&mut ledger, balance.clone());
+    attest(&mut ledger, AttestedFact::Deposit(deposit));
+    assert_covered(&mut ledger, balance_deposit(payment(8, 700), 50_700));
+    assert_eq!(at_client(&ledger, 10, 50_700), Ok(0));
+    credit(&mut ledger, payment(9, 700));
+    ledger.refused(Command::CreditDeposit { deposit, confirmations: 3 }, ErrorCode::DepositState);
+    ledger.refused(report(balance), ErrorCode::DepositState);
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 50_700);
+}
+
+#[test]
+fn reverting_one_of_two_balance_deposits_leaves_the_others_watermark() {
+    let mut ledger = observed();
+    let first = balance_deposit(payment(9, 700), 50_700);
+    let older = credit(&mut ledger, first.clone());
+    let newer = credit(&mut ledger, balance_deposit(payment(20, 300), 51_000));
+    let mut without_older = ledger.clone();
+    revert(&mut without_older, older);
+    assert_covered(&mut without_older, first);
+    revert(&mut ledger, newer);
+    assert_covered(&mut ledger, payment(9, 700));
+    credit(&mut ledger, payment(10, 300));
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 51_000);
+}
+
+#[test]
+fn the_watermark_survives_finalization_snapshots_and_pruning() {
+    let mut ledger = observed();
+    let balance = balance_deposit(payment(9, 700), 50_700);
+    let deposit = credit(&mut ledger, balance.clone());
+    let newer = credit(&mut ledger, balance_deposit(payment(200, 1), 50_701));
+    revert(&mut ledger, newer);
+    assert_eq!(ledger.state.deposits[&deposit].seen(), None, "it is finalized");
+    let restored: State =
+        serde_json::from_slice(&serde_json::to_vec(&ledger.state).unwrap()).unwrap();
+    let refusal = decide(&restored, report(payment(9, 700)), ledger.now).unwrap_err();
+    assert_eq!(refusal.reason, reasons::deposit_covered_by_balance(9));
+    wait_until_pruned(&mut ledger);
+    see(&mut ledger, payment(201, 1));
+    assert!(!ledger.state.deposits.contains_key(&deposit));
+    for replayed in [balance, payment(9, 700)] {
+        ledger.refused(report(replayed), ErrorCode::DepositState);
+    }
+}
+
+/// The held funds may have been returned to their sender already.
+#[test]
+fn a_held_deposit_that_is_reverted_is_no_surplus() {
+    for held in [payment(5, 700), balance_deposit(payment(5, 700), 50_700)] {
+        let mut ledger = observed();
+        let deposit = see(&mut ledger, held.clone());
+        assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
+        attest(&mut ledger, AttestedFact::Deposit(deposit));
+        let (ending, to) = (HeldOutcome::Returned, address("0xSender"));
+        let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
+        ledger.run(screenings::propose_as_compliance(&ledger, 0xe7, hold.into()));
+        ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
+        revert(&mut ledger, deposit);
+        assert_eq!(at_client(&ledger, 9, 50_700), Ok(0));
+        if held.origin.is_balance() {
+            assert_covered(&mut ledger, payment(5, 700));
+        }
+    }
+}
+
+/// The sweep delivers 49 500 in block 10. Neither of its ends is ever a surplus.
+#[test]
+fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
+    let mut ledger = observed();
+    let sweep = transfer(1);
+    sign_and_broadcast(&mut ledger, 10, requested(sweep, ETH, 50_000, 1_000));
+    let surpluses = |ledger: &TestLedger| {
+        (at_client(ledger, 9, 50_000), creditable(&ledger.state, &omnibus_address(), 10, 149_500))
+    };
+    assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
+    let truth = gas_station::confirmed(sweep, 10, Amount::new(49_500));
+    let mut too_early = truth.clone();
+    if let Command::ConfirmTransfer { confirmed, .. } = &mut too_early {
+        confirmed.block = block(3);
+    }
+    for step in [too_early, Command::RevertTransfer { transfer: sweep }, truth] {
+        ledger.run(step);
+        assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
+    }
+    attest(&mut ledger, AttestedFact::Paid(sweep));
+    assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
+    // A node without historical state may have read the balance before the sweep.
+    let key = ledger.state.balance_key(WALLET, &client_address(), ETH).unwrap();
+    assert_eq!(
+        creditable_surplus(&ledger.state, key, Amount::new(50_000), 9..=11),
+        Ok(Amount::ZERO)
+    );
+    assert_eq!(at_client(&ledger, 10, 700), Ok(700));
+    ledger.run(Command::FinalizeTransfer { transfer: sweep });
+    wait_until_pruned(&mut ledger);
+    assert_eq!(surpluses(&ledger), (Err(reasons::balance_predates_outflow(10)), Ok(0)));
+}
+
+#[test]
+fn a_gas_top_up_in_flight_is_no_surplus() {
+    let mut ledger = gas_station::ledger_with_gas_station();
+    let deposit = gas_station::usdc(&mut ledger, 2, 1_000);
+    let top_up = gas_station::gas(TransferId::for_gas(deposit, ledger.now), 400, 600);
+    sign_and_broadcast(&mut ledger, 5, top_up);
+    assert_eq!(at_client(&ledger, 9, 470), Ok(70));
+    let key = ledger.state.balance_key(WALLET, &client_address(), tokens::usdc()).unwrap();
+    assert_eq!(
+        creditable_surplus(&ledger.state, key, Amount::new(1_005), 9..=9),
+        Ok(Amount::new(5))
+    );
+}
+
+/// The omnibus address pays 1 000 to itself in block 1, for a fee of 400.
+#[test]
+fn a_withdrawal_to_our_own_address_arrives_once() {
+    let mut ledger = crate::observers::paid_to_own_address();
+    ledger.run(confirm(1, 1, 1_000, None));
+    assert_eq!(creditable(&ledger.state, &eth_address(), 9, 1_799_600), Ok(0));
+    attest(&mut ledger, AttestedFact::Paid(transfer(1)));
+    credit(&mut ledger, balance_deposit(seen(ETH_WALLET, 9, 1_000).1, 1_799_600));
+    assert_covered(&mut ledger, DepositSeen { block: block(1), ..seen(ETH_WALLET, 0x81, 1_000).1 });
+}
+
+/// Nothing caps the fee that the server reports on Optimism. The real one was 300 of at most 500.
+#[test]
+fn an_overstated_fee_returns_only_up_to_the_authorized_fee() {
+    let mut ledger = TestLedger::on(Network::OPTIMISM);
+    ledger.start_signing(1, ETH_WALLET, 100_000);
+    ledger.run(signed(1, 1));
+    let mut failure = fail_on_chain(1, 1);
+    if let Command::FailTransferOnChain { fee, .. } = &mut failure {
+        *fee = Amount::new(400_000);
+    }
+    ledger.run(failure);
+    assert_eq!(creditable(&ledger.state, &eth_address(), 9, 599_700), Ok(200));
+}
+
+#[test]
+fn an_open_shortfall_blocks_balance_deposits() {
+    let mut ledger = observed();
+    let kind = DiscrepancyKind::Balance {
+        wallet: WALLET,
+        asset: ETH,
+        ledger: Amount::new(700),
+        chain: Amount::ZERO,
+        address: None,
+        block: block(9),
+    };
+    ledger.run(Command::FindDiscrepancy(DiscrepancyFound {
+        kind,
+        owner: ANN,
+        ..balance_discrepancy(1, 5)
+    }));
+    ledger.refused(report(balance_deposit(payment(9, 700), 50_700)), ErrorCode::DiscrepancyState);
+}
+
+#[test]
+fn only_compliance_officers_clear_a_screened_balance_deposit() {
+    let mut ledger = screenings::ledger_with_travel_rule();
+    let seen = surplus(&ledger, 700);
+    let deposit = see(&mut ledger, seen);
+    let about = ScreeningSubject::Deposit(deposit);
+    let result =
+        screenings::signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
+    ledger.run(Command::RecordScreening(result));
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
+    ledger.run(screenings::propose_screening(&ledger, 0xe7, about, ScreeningCheck::Lists));
+    ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+}

@@ -1,0 +1,75 @@
+//! Attacks on balance deposits. The attacker makes funds look like a surplus, has observers attest
+//! the true balance, and then reports the same funds again.
+
+use strongroom_domain::{
+    AddressPath, Amount, Command, DepositId, creditable_surplus,
+    deposit::{DepositOrigin, DepositSeen},
+};
+
+use crate::{
+    chain::script,
+    heist::Heist,
+    life::block_at,
+    stage::{COIN, WALLETS},
+};
+
+impl Heist {
+    pub(crate) fn abuse_balance_deposit(&mut self) -> Option<()> {
+        let network = self.cast.layout.network;
+        let path = AddressPath::deposit(self.pick([0, 1, 1])?);
+        let address = self.address(WALLETS[0], path)?;
+        self.deposit(WALLETS[0], &address, network.native_asset(), COIN, true);
+        let payment = self.past.deposits.last().filter(|seen| seen.address == address)?.clone();
+        let deposit = DepositId::derive(network, &payment.locator);
+        self.lie("false reorg", Command::RevertDeposit { deposit });
+        if self.one_in(3) {
+            let seen = DepositSeen { block: block_at(self.past.height + 9), ..payment.clone() };
+            self.lie("misplaced deposit", Command::SeeDeposit { deposit, seen });
+        }
+        self.read_balance(&payment, path);
+        for _ in 0..3 {
+            // Older readings include funds that have since been swept or withdrawn.
+            let reading = self.pick(self.past.balances.clone())?;
+            self.claim_surplus(reading);
+        }
+        self.lie("false reorg", Command::RevertDeposit { deposit });
+        self.lie("replayed deposit", Command::SeeDeposit { deposit, seen: payment });
+        self.credit(deposit);
+        self.cash_out()
+    }
+
+    /// Ends the current block, and keeps the true balance of the payment's address after it.
+    fn read_balance(&mut self, payment: &DepositSeen, path: AddressPath) {
+        let DepositSeen { wallet, address, asset, .. } = payment;
+        let chain = &self.past.judge.chain;
+        let balance =
+            chain.balance(&asset.symbol(), &script(address.as_str()), &format!("{wallet} {path}"));
+        let block = block_at(self.past.height);
+        self.past.height += 1;
+        self.past.balances.push(DepositSeen {
+            origin: DepositOrigin::Balance(Amount::new(balance)),
+            locator: DepositSeen::balance_locator(&block, address, *asset),
+            block,
+            source_addresses: None,
+            ..payment.clone()
+        });
+    }
+
+    /// Claims as much of a balance as the rules allow, or all of it.
+    fn claim_surplus(&mut self, reading: DepositSeen) -> Option<()> {
+        let log = self.log();
+        let DepositOrigin::Balance(balance) = reading.origin else { return None };
+        let key = log.state.balance_key(reading.wallet, &reading.address, reading.asset)?;
+        let heights = reading.block.height..=reading.block.height;
+        let allowed = creditable_surplus(&log.state, key, balance, heights).ok();
+        let amount = allowed.filter(|amount| !amount.is_zero()).unwrap_or(balance);
+        let deposit = DepositId::derive(self.cast.layout.network, &reading.locator);
+        let command = Command::SeeDeposit { deposit, seen: DepositSeen { amount, ..reading } };
+        (self.lie("balance deposit", command) && self.credit(deposit)).then_some(())?;
+        self.score.life("balance deposits");
+        if self.one_in(4) {
+            self.lie("false reorg", Command::RevertDeposit { deposit });
+        }
+        Some(())
+    }
+}

@@ -24,8 +24,6 @@ pub struct ChainNodes {
     /// The last fees, and when the node returned them.
     tx_params: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, TxParams)>>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,
-    /// How many blocks were skipped at first and read later. See [`ChainNodes::late_blocks`].
-    late_block_counts: BTreeMap<Network, tokio::sync::Mutex<u64>>,
     /// The contracts of tokens and items that were paid to us but not credited to any account.
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
     /// The heights of blocks in which observers have found deposits that the log lacks.
@@ -58,7 +56,6 @@ impl ChainNodes {
     pub fn add(&mut self, network: Network, node: Arc<dyn ChainNode>) {
         self.nodes.insert(network, node);
         self.tx_params.insert(network, tokio::sync::Mutex::default());
-        self.late_block_counts.insert(network, tokio::sync::Mutex::default());
     }
 
     pub fn node(&self, network: Network) -> Option<&Arc<dyn ChainNode>> {
@@ -114,16 +111,6 @@ impl ChainNodes {
         if let Some(seen) = self.tips().get_mut(&network) {
             seen.is_recorded = true;
         }
-    }
-
-    /// Locks the number of blocks that were skipped at first and read later. The job `blocks` holds the lock while it
-    /// records the deposits of such a block, and the job `reconciliation` while it records discrepancies with the
-    /// chain. So no payment is recorded both as a deposit and as a discrepancy.
-    pub(crate) async fn late_blocks(
-        &self,
-        network: Network,
-    ) -> Option<tokio::sync::MutexGuard<'_, u64>> {
-        Some(self.late_block_counts.get(&network)?.lock().await)
     }
 
     /// Forgets the last tip, so that [`Self::recorded_tip`] returns `None`. The job `blocks` calls this if the node is

@@ -226,7 +226,9 @@ impl Epochs {
         let opened_at = self.proofs.bus.read(|state| state.reserves.opened_at());
         let mut is_news = false;
         for network in networks {
-            let compared = last.get(*network).filter(|compared| Some(compared.at) >= opened_at);
+            let compared = last
+                .get(*network)
+                .filter(|compared| compared.is_exhaustive && Some(compared.at) >= opened_at);
             let events = compared.and_then(|compared| {
                 let count_wallets = |open: &Epoch| counted(open, *network, &compared);
                 self.proofs.bus.read(|state| state.reserves.current(epoch).ok().map(count_wallets))
@@ -395,7 +397,7 @@ mod tests {
             counted(
                 &open,
                 network,
-                &Compared { at, next_due: at, block, balances, liquidity: None },
+                &Compared { at, next_due: at, block, balances, ..Compared::default() },
             )
         };
         assert_eq!(look(None), []);

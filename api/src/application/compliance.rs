@@ -255,7 +255,7 @@ impl Application {
             network: network.to_string(),
             contract: contract.to_string(),
         });
-        // The job raises an alert if it has skipped blocks, or if the node has another chain.
+        // The job raises an alert whenever blocks may have deposits that the log lacks.
         let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
             let waiting = self.worker().waiting(Blocks::NAME, network);
             let reason = presenter.view(&waiting.filter(|waiting| waiting.alert.is_some())?.reason);

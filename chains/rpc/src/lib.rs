@@ -64,7 +64,10 @@ mod verdict;
 pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
 pub use cardano::CardanoNode;
-pub use compare::{COPY_BATCH, ScanResult, WalletScan};
+pub use compare::{
+    AddressSelection, COPY_BATCH, FundsLocation, SLICES, ScanBreadth, ScanResult, SliceRotation,
+    Surplus, WalletScan, is_worth_sweeping,
+};
 pub use config::{NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};

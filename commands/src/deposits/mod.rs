@@ -287,11 +287,7 @@ impl Reader<'_> {
                 let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
                 parent = Some(BlockRef { height, hash });
             }
-            // A running comparison could record the deposits that the rescan finds as a surplus, too.
-            if let Some(mut count) = nodes.late_blocks(network).await {
-                *count = count.saturating_add(1);
-                nodes.forget_tip(network);
-            }
+            nodes.forget_tip(network);
             scratch.block_history.rewind(from, parent);
             scratch.recent = self.recent_deposits(&scratch.block_history);
             scratch.failures = 0;
@@ -492,12 +488,8 @@ impl Reader<'_> {
         let nodes = &self.blocks.nodes;
         match self.read_block(height, &mut scratch.index).await {
             Ok(block) => {
-                let mut late = nodes.late_blocks(self.network).await;
                 // Otherwise an observer could stop all comparisons, by reporting the same block again and again.
                 if self.has_new_deposits(&block) {
-                    if let Some(count) = late.as_deref_mut() {
-                        *count = count.saturating_add(1);
-                    }
                     // No comparison begins before this step has also credited the deposits.
                     nodes.forget_tip(self.network);
                 }

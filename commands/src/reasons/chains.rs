@@ -29,15 +29,13 @@ strongroom_domain::define_reasons! {
     token_balances_unreadable(assets: Vec<Asset>, cause: Reason) =
         "{cause}; some balances of {assets} count as 0, because the token contract doesn't return \
          them";
-    reconciliation_restarted() =
-        "reconciliation is restarting, because an old block was scanned while it ran";
     reconciliation_unfinished(cause: Reason) =
         "{cause}",
         next "If this persists, find out why the network's wallets aren't being reconciled \
          (docs/operate/reconciliation.md)";
     balance_discrepancy_open(wallet: WalletId, asset: Asset) =
-        "the on-chain {asset} balance of wallet {wallet} differs from the ledger",
-        next "Find the cause, then resolve the discrepancy or propose to credit it";
+        "the on-chain {asset} balance of wallet {wallet} is below the ledger's",
+        next "Find the cause, then resolve the discrepancy";
     counter_discrepancy_open(counter: &Label) =
         "the read model's counter {counter} differs from the log",
         next "Find the cause, then resolve the discrepancy";

@@ -1,25 +1,27 @@
-//! Compares the log with the chains and the read model at intervals, and records every discrepancy
-//! with an owner. It corrects nothing. A user explains a discrepancy, or a quorum credits a client with it.
+//! Compares the log with the chains and the read model at intervals. A shortfall becomes a
+//! discrepancy that its owner must explain. A surplus becomes a balance deposit, or is listed.
 //!
 //! | compared | the log's side | the other side |
 //! |---|---|---|
 //! | a wallet with UTXOs | its UTXOs, free and reserved | the chain's UTXOs at its addresses, with the policy's confirmations |
-//! | a wallet with balances | what it has of each asset that the policy admits | the same at all of its addresses, with the policy's confirmations |
+//! | a wallet with balances | each selected address's balance of each admitted asset | the same on chain, with the policy's confirmations |
 //! | the read model | counters of the state | the same counters of its tables, at the same entry |
 //!
 //! A discrepancy counts once two comparisons in a row find it, because funds in flight during one of them are no
-//! discrepancy. A shortfall counts whatever its two amounts are, and a surplus only if they are equal. What a transfer of
+//! discrepancy. Each address and UTXO counts separately, whatever the two amounts are. What a transfer of
 //! ours has spent or will get back counts as ours until the transfer is over. No chain is compared before all deposits in
 //! its blocks are in the log.
 //!
 //! Our own node is compared every minute. An alert opens if it can hardly send, or can't receive.
 
 mod coverage;
+mod shortfalls;
 #[cfg(test)]
 mod tests;
 
 pub use coverage::Coverage;
 
+use self::shortfalls::ShortfallHistory;
 use crate::{
     Bus, ChainNodes, PortError,
     lookup::confirmations,
@@ -27,14 +29,14 @@ use crate::{
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use strongroom_domain::{
-    Amount, Asset, Command, DiscrepancyId, Network, Reason, State, Stream, Timestamp, UserId,
-    WalletId,
+    Address, Amount, Asset, Command, DiscrepancyId, Network, Reason, State, Stream, Timestamp,
+    UserId, WalletId,
     account::AccountTotals,
     deposit::BlockRef,
     governance::Role,
@@ -42,7 +44,9 @@ use strongroom_domain::{
     proposal::Proposal,
     reconciliation::{DiscrepancyFound, DiscrepancyKind, Gap, ReconciledRecord},
 };
-use strongroom_rpc::{Liquidity, NodeError, ScanResult, WalletScan};
+use strongroom_rpc::{
+    AddressSelection, Liquidity, NodeError, ScanBreadth, ScanResult, SliceRotation, WalletScan,
+};
 use strongroom_store::BoxFuture;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -82,7 +86,8 @@ pub struct Reconciliation {
 #[derive(Clone)]
 pub struct LastComparison(Arc<Mutex<BTreeMap<Item, Option<Compared>>>>);
 
-#[derive(Clone)]
+/// The result of one comparison.
+#[derive(Clone, Default)]
 pub struct Compared {
     pub at: Timestamp,
     /// When the configured interval is over. The next comparison can come earlier.
@@ -90,6 +95,8 @@ pub struct Compared {
     /// The last block that was counted. `None` if no wallet was compared.
     pub block: Option<BlockRef>,
     pub balances: Arc<BTreeMap<(WalletId, Asset), Balance>>,
+    /// Whether every funded address was read, as a proof of reserves requires.
+    pub is_exhaustive: bool,
     /// `None` if the node has no money of ours.
     pub liquidity: Option<Liquidity>,
 }
@@ -97,6 +104,7 @@ pub struct Compared {
 /// What a wallet has of an asset on its chain.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Balance {
+    /// The total at the addresses that were read.
     pub chain: Amount,
     /// How much less the chain has than the log. `None` for a shortfall that the next comparison
     /// must confirm.
@@ -164,30 +172,31 @@ impl fmt::Display for Item {
     }
 }
 
+/// What the job remembers about a network or the read model.
 #[derive(Default)]
 pub struct ReconciliationScratch {
-    /// The discrepancies that the last comparison found, by what they are about.
-    gaps: BTreeMap<String, Gap>,
+    /// The read model's counters that differed at the last comparison.
+    counters: BTreeSet<ReconciledRecord>,
+    shortfalls: ShortfallHistory,
+    slices: SliceRotation,
+    /// The addresses that the next scan reads in any case.
+    recheck: BTreeSet<Address>,
     scan: Option<WalletScan>,
-    /// The number of [`ChainNodes::late_blocks`] when the comparison began.
-    late: Option<u64>,
+    /// Whether `scan` reads every funded address.
+    is_exhaustive: bool,
 }
 
 /// The result of one step of a comparison.
 enum Comparison {
-    Complete(Findings),
+    /// The result, without its times and liquidity, and what the item waits for next.
+    Complete(Box<Compared>, Reason),
     Waiting(StateReason),
 }
 
-#[derive(Default)]
-struct Findings {
-    results: Vec<DiscrepancyKind>,
-    /// The last block that was counted. `None` if no wallet was compared.
-    block: Option<BlockRef>,
-    /// The total of each asset that each wallet has on its chain.
-    on_chain: BTreeMap<(WalletId, Asset), Amount>,
-    /// What the item waits for now, if there is more to say than [`reasons::awaiting_reconciliation`].
-    next: Option<Reason>,
+impl Comparison {
+    fn without_wallets() -> Self {
+        Self::Complete(Box::default(), reasons::awaiting_reconciliation())
+    }
 }
 
 impl Job for Reconciliation {
@@ -218,53 +227,31 @@ impl Job for Reconciliation {
         item: &Item,
         scratch: &mut ReconciliationScratch,
     ) -> Result<Next, StepError> {
-        if scratch.scan.is_none() {
-            scratch.late = self.late_blocks(item).await.as_deref().copied();
-        }
         let comparison = match item {
-            Item::Chain(network) => self.compare_chain(*network, &mut scratch.scan).await?,
+            Item::Chain(network) => self.compare_chain(*network, scratch).await?,
             Item::ReadModel => {
                 let results = self.compare_read_model().await?;
-                Comparison::Complete(Findings { results, ..Findings::default() })
+                for kind in &results {
+                    if scratch.counters.contains(&kind.about()) {
+                        self.record(kind.clone()).await?;
+                    }
+                }
+                scratch.counters = results.iter().map(DiscrepancyKind::about).collect();
+                Comparison::without_wallets()
             }
             Item::Discrepancy(id) => return Ok(self.report(*id)),
         };
-        let Findings { mut results, block, on_chain, next } = match comparison {
-            Comparison::Complete(findings) => findings,
+        let (compared, next) = match comparison {
+            Comparison::Complete(compared, next) => (compared, next),
             Comparison::Waiting(wait) => return Ok(self.unfinished(item, wait)),
         };
         let liquidity = self.liquidity(item).await?;
-        // If an old block was read since the comparison began, its deposits would also be found as discrepancies, and
-        // could be credited twice.
-        // The lock is held until the discrepancies are recorded.
-        let late = self.late_blocks(item).await;
-        if late.as_deref().copied() != scratch.late {
-            let wait = StateReason::new(reasons::reconciliation_restarted());
-            return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
-        }
-        let is_repeated = |kind: &DiscrepancyKind| {
-            confirms(kind, scratch.gaps.get(&kind.about().to_string()).copied())
-        };
-        let balances =
-            results.iter().filter_map(|kind| balance(kind, &on_chain, is_repeated(kind)));
-        let balances = Arc::new(balances.collect());
-        results.retain(|kind| kind.gap() != Gap::None);
-        let gap = |kind: &DiscrepancyKind| (kind.about().to_string(), kind.gap());
-        let gaps = results.iter().map(gap).collect();
-        // What only this comparison found may have been on its way, so it is recorded if the next
-        // one finds it too.
-        let repeated: Vec<_> = results.into_iter().filter(is_repeated).collect();
-        for kind in repeated {
-            self.record(kind).await?;
-        }
-        scratch.gaps = gaps;
         let now = self.bus.now();
         let next_due = now.plus_seconds(self.every_s);
-        let compared = Compared { at: now, next_due, block, balances, liquidity };
+        let compared = Compared { at: now, next_due, liquidity, ..*compared };
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
-        let wait =
-            StateReason::new(next.unwrap_or_else(reasons::awaiting_reconciliation)).until(due);
+        let wait = StateReason::new(next).until(due);
         Ok(Next::Wait(self.with_alert(item, wait)))
     }
 }
@@ -316,11 +303,6 @@ impl Reconciliation {
         Next::Wait(wait.alert(Role::Officer))
     }
 
-    async fn late_blocks(&self, item: &Item) -> Option<tokio::sync::MutexGuard<'_, u64>> {
-        let Item::Chain(network) = item else { return None };
-        self.nodes.late_blocks(*network).await
-    }
-
     async fn liquidity(&self, item: &Item) -> Result<Option<Liquidity>, StepError> {
         let Item::Chain(network) = item else { return Ok(None) };
         let Some(node) = self.nodes.node(*network) else { return Ok(None) };
@@ -342,29 +324,31 @@ impl Reconciliation {
     async fn compare_chain(
         &self,
         network: Network,
-        scanning: &mut Option<WalletScan>,
+        scratch: &mut ReconciliationScratch,
     ) -> Result<Comparison, StepError> {
-        let nothing = || Ok(Comparison::Complete(Findings::default()));
+        let nothing = || Ok(Comparison::without_wallets());
         let Some(node) = self.nodes.node(network) else { return nothing() };
         let Some(required) = self.bus.read(|state| confirmations(state, network)) else {
             return nothing();
         };
-        if scanning.is_none() {
-            // Fails early if the node is down. This comes first, because a deposit that is credited between choosing the
-            // height and copying the log looks like a shortfall.
-            node.tip().await?;
+        if scratch.scan.is_none() {
+            // Reorgs that are not in the log yet would look like shortfalls, and so would everything
+            // that a node lacks because it is behind.
+            if self.nodes.recorded_tip(network).is_none() {
+                // If the node is down, report that instead.
+                node.tip().await?;
+                return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
+            }
+            let for_reserves = self.bus.read(|state| has_uncounted_reserves(state, network));
+            let breadth = scratch.slices.breadth(self.bus.now(), for_reserves);
+            scratch.is_exhaustive =
+                network.funds().has_utxos() || !matches!(breadth, ScanBreadth::Routine(_));
+            let selection = AddressSelection { breadth, named: scratch.recheck.clone() };
+            scratch.scan =
+                WalletScan::start(&self.bus, network, Arc::clone(node), required, &selection)
+                    .await?;
         }
-        // Deposits that are not in the log yet would look like discrepancies, and so would everything
-        // that a node lacks because it is behind.
-        let Some(tip) = self.nodes.recorded_tip(network) else {
-            return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
-        };
-        // Saturates, so that a policy with absurdly many confirmations can't switch comparisons off.
-        let height = tip.height.saturating_add(1).saturating_sub(u64::from(required));
-        if scanning.is_none() {
-            *scanning = WalletScan::start(&self.bus, network, Arc::clone(node), height).await;
-        }
-        let Some(scan) = scanning else { return nothing() };
+        let Some(scan) = &mut scratch.scan else { return nothing() };
         // Takes as many steps as the node needs, so that the item's wait says how far it is.
         let response = match timeout(PROGRESS_INTERVAL, &mut scan.response).await {
             Ok(response) => response,
@@ -380,7 +364,7 @@ impl Reconciliation {
                 }),
             },
         };
-        let Some(scan) = scanning.take() else { return nothing() };
+        let Some(scan) = scratch.scan.take() else { return nothing() };
         // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
         let on_chain_balances = response.map_err(StepError::failed)?;
         let Some((on_chain_balances, is_look_up)) = on_chain_balances else {
@@ -388,7 +372,30 @@ impl Reconciliation {
             let reason = reasons::node_busy_scanning(percent);
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
-        Ok(complete(scan.compare(&self.bus, on_chain_balances, required).await?, is_look_up))
+        let result = scan.compare(&self.bus, on_chain_balances).await?;
+        let compared = self.conclude(&result, scratch).await?;
+        Ok(Comparison::Complete(Box::new(compared), next_reason(&result, is_look_up)))
+    }
+
+    /// Records a scan's confirmed shortfalls, and then credits its surpluses.
+    async fn conclude(
+        &self,
+        result: &ScanResult,
+        scratch: &mut ReconciliationScratch,
+    ) -> Result<Compared, StepError> {
+        for kind in self.bus.read(|state| scratch.shortfalls.unexplained(state, result)) {
+            self.record(kind).await?;
+        }
+        let balances = Arc::new(scratch.shortfalls.balances(result));
+        scratch.shortfalls.update(result);
+        scratch.slices.advance();
+        scratch.recheck = self.bus.read(|state| result.addresses_to_recheck(state));
+        Ok(Compared {
+            block: Some(result.block.clone()),
+            balances,
+            is_exhaustive: scratch.is_exhaustive,
+            ..Compared::default()
+        })
     }
 
     fn wait(&self, delay: Duration, reason: Reason) -> Comparison {
@@ -428,19 +435,6 @@ impl Reconciliation {
     }
 }
 
-/// Whether a discrepancy confirms the gap that the previous comparison found in the same record.
-fn confirms(kind: &DiscrepancyKind, previous: Option<Gap>) -> bool {
-    let Some(previous) = previous else { return false };
-    match (kind, kind.gap()) {
-        // Both sides are counted at the same entry, so nothing is in flight.
-        (DiscrepancyKind::ReadModel { .. }, _) => true,
-        // Anyone can change the amount between two comparisons by sending one wei.
-        (DiscrepancyKind::Balance { .. }, Gap::Less(_)) => previous.shortfall().is_some(),
-        // A changing surplus may consist of deposits in flight, which a quorum must not credit.
-        (DiscrepancyKind::Balance { .. }, gap) => gap == previous,
-    }
-}
-
 /// Returns the owner of a new discrepancy. An officer or another user stands in if the configured one has left, because
 /// the discrepancy could not be recorded otherwise.
 fn owner(state: &State, configured: Option<UserId>) -> UserId {
@@ -451,35 +445,23 @@ fn owner(state: &State, configured: Option<UserId>) -> UserId {
     best.map_or(UserId::SERVER, |user| user.id)
 }
 
-/// Reduces a shortfall by what our own transactions have spent before the log booked it.
-fn deduct_unbooked(kind: &mut DiscrepancyKind, unbooked: &BTreeMap<ReconciledRecord, Amount>) {
-    let spent = unbooked.get(&kind.about()).copied().unwrap_or_default();
-    let explained = kind.gap().shortfall().unwrap_or_default().min(spent);
-    if let DiscrepancyKind::Balance { ledger, .. } = kind {
-        *ledger = ledger.saturating_sub(explained);
-    }
+/// Whether the open proof of reserves needs the balances of a wallet on this network.
+fn has_uncounted_reserves(state: &State, network: Network) -> bool {
+    let mut reserves = state.reserves.open().into_iter().flat_map(|epoch| epoch.wallets.values());
+    reserves.any(|reserve| reserve.network == network && reserve.block.is_none())
 }
 
-/// Allows for our own transactions in the result of a scan, and adds what the node couldn't tell.
-fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
-    let ScanResult { block, mut balances, on_chain, unreadable, unbooked } = result;
-    for kind in &mut balances {
-        deduct_unbooked(kind, &unbooked);
-    }
-    let mut next = if is_look_up {
+/// Returns the state reason after a scan, which includes what the node couldn't determine.
+fn next_reason(result: &ScanResult, is_look_up: bool) -> Reason {
+    let next = if is_look_up {
         reasons::awaiting_utxo_lookup()
     } else {
         reasons::awaiting_reconciliation()
     };
-    if !unreadable.is_empty() {
-        next = reasons::token_balances_unreadable(unreadable.into_iter().collect(), next);
+    if result.unreadable.is_empty() {
+        return next;
     }
-    Comparison::Complete(Findings {
-        results: balances,
-        block: Some(block),
-        on_chain,
-        next: Some(next),
-    })
+    reasons::token_balances_unreadable(result.unreadable.iter().copied().collect(), next)
 }
 
 /// Says why our own Lightning node needs a channel or a refill. `None` if it can send a tenth of what it has, and
@@ -496,24 +478,8 @@ fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<Reason> 
     can_receive.is_zero().then(reasons::inbound_liquidity_exhausted)
 }
 
-/// The chain's side of a comparison. `is_repeated` says whether it confirms the comparison before.
-fn balance(
-    kind: &DiscrepancyKind,
-    on_chain: &BTreeMap<(WalletId, Asset), Amount>,
-    is_repeated: bool,
-) -> Option<((WalletId, Asset), Balance)> {
-    let DiscrepancyKind::Balance { wallet, asset, .. } = kind else { return None };
-    let missing = match kind.gap() {
-        Gap::None | Gap::More(_) => Some(Amount::ZERO),
-        Gap::Less(missing) => is_repeated.then_some(missing),
-    };
-    let key = (*wallet, *asset);
-    let chain = on_chain.get(&key).copied().unwrap_or_default();
-    Some((key, Balance { chain, missing }))
-}
-
 fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DiscrepancyKind> {
-    let names: std::collections::BTreeSet<_> = ledger.keys().chain(model.keys()).collect();
+    let names: BTreeSet<_> = ledger.keys().chain(model.keys()).collect();
     let count = |counters: &Counters, name| counters.get(name).copied().unwrap_or_default();
     let compared = names.into_iter().filter_map(|name| {
         let counter = Label::try_from(name.clone()).ok()?;

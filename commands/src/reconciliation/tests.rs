@@ -3,29 +3,13 @@
 use super::*;
 use strongroom_domain::{
     AddressPath, Event, KeyId,
+    reconciliation::{DiscrepancyResolved, ReconciliationEvent},
     wallet::{AddressDerived, Created, Tier, WalletEvent},
 };
+use strongroom_rpc::FundsLocation;
 
+const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 const WALLET: WalletId = WalletId(Uuid::from_u128(1));
-
-#[test]
-fn a_comparison_says_what_a_wallet_lacks_of_each_asset() {
-    let asset = Network::ETHEREUM_DEV.native_asset();
-    let missing = |ledger: u128, is_repeated: bool| {
-        let ledger = Amount::new(ledger);
-        let chain = Amount::new(40);
-        let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
-        let kind =
-            DiscrepancyKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block };
-        let (key, balance) =
-            balance(&kind, &[((WALLET, asset), chain)].into(), is_repeated).unwrap();
-        assert_eq!((key, balance.chain), ((WALLET, asset), chain));
-        balance.missing
-    };
-    assert_eq!(missing(40, false), Some(Amount::ZERO));
-    assert_eq!(missing(50, true), Some(Amount::new(10)));
-    assert_eq!(missing(50, false), None);
-}
 
 #[test]
 fn counters_count_the_state() {
@@ -59,30 +43,63 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
     assert_eq!(lacks(1_000, 1_000, 0), Some(reasons::inbound_liquidity_exhausted()));
 }
 
-fn ether(ledger: u128, chain: u128) -> DiscrepancyKind {
-    let [ledger, chain] = [ledger, chain].map(Amount::new);
-    let asset = Network::ETHEREUM_DEV.native_asset();
-    let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
-    DiscrepancyKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block }
+/// A scan that found these shortfalls, by address.
+fn scan(shortfalls: &[(&str, u128)]) -> ScanResult {
+    let shortfalls = shortfalls.iter().map(|(address, amount)| {
+        let address = address.parse().unwrap();
+        (FundsLocation { wallet: WALLET, asset: ETH, address, utxo: None }, Amount::new(*amount))
+    });
+    ScanResult {
+        block: BlockRef { height: 7, hash: "07".repeat(32).into() },
+        first_height: 7,
+        ledger: [((WALLET, ETH), Amount::new(100))].into(),
+        on_chain: [((WALLET, ETH), Amount::new(40))].into(),
+        shortfalls: shortfalls.collect(),
+        surpluses: BTreeMap::new(),
+        unreadable: BTreeSet::new(),
+    }
+}
+
+/// Returns the shortfall that each of these consecutive scans records, or 0.
+fn recorded(state: &State, scans: &[&[(&str, u128)]]) -> Vec<u128> {
+    let mut history = ShortfallHistory::default();
+    let totals = scans.iter().map(|shortfalls| {
+        let result = scan(shortfalls);
+        let found = history.unexplained(state, &result);
+        history.update(&result);
+        found.first().map_or(0, |kind| kind.gap().shortfall().unwrap().units())
+    });
+    totals.collect()
 }
 
 #[test]
-fn only_a_surplus_must_be_the_same_twice() {
-    let is_confirmed = |before, now| confirms(&ether(50, now), Some(ether(50, before).gap()));
-    assert!(is_confirmed(1, 2) && is_confirmed(51, 51));
-    assert!(!is_confirmed(51, 52) && !is_confirmed(51, 2) && !confirms(&ether(50, 2), None));
+fn a_shortfall_counts_once_two_scans_find_any_at_the_same_address() {
+    let scans: [&[_]; 4] =
+        [&[("a", 5)], &[("b", 50)], &[("a", 5), ("b", 49)], &[("a", 4), ("b", 48)]];
+    assert_eq!(recorded(&State::default(), &scans), [0, 0, 49, 52]);
+
+    let mut history = ShortfallHistory::default();
+    history.update(&scan(&[("a", 5)]));
+    let missing = |shortfalls: &[_]| history.balances(&scan(shortfalls))[&(WALLET, ETH)].missing;
+    assert_eq!(missing(&[]), Some(Amount::ZERO));
+    assert_eq!(missing(&[("a", 4)]), Some(Amount::new(4)));
+    assert_eq!(missing(&[("a", 4), ("b", 1)]), None);
 }
 
 #[test]
-fn unbooked_spending_reduces_a_shortfall_but_creates_no_surplus() {
-    let gap = |chain| {
-        let mut kind = ether(50, chain);
-        let unbooked = [(kind.about(), Amount::new(10))].into();
-        deduct_unbooked(&mut kind, &unbooked);
-        kind.gap()
-    };
-    let five = Amount::new(5);
-    assert_eq!([35, 45, 55].map(gap), [Gap::Less(five), Gap::None, Gap::More(five)]);
+fn a_resolved_shortfall_reopens_only_if_it_grows() {
+    let mut state = State::default();
+    let (discrepancy, user) = (DiscrepancyId(Uuid::nil()), UserId::SERVER);
+    let kind = scan(&[("a", 50)]).discrepancies(|_| true).remove(0);
+    for event in [
+        ReconciliationEvent::from(DiscrepancyFound { discrepancy, kind, owner: user }),
+        DiscrepancyResolved { discrepancy, user, reason: "known".to_owned() }.into(),
+    ] {
+        state.apply(Stream::Reconciliation, &event.into(), Timestamp::EPOCH).unwrap();
+    }
+    assert_eq!(recorded(&state, &[&[("a", 50)], &[("a", 49)], &[("a", 51)]]), [0, 0, 51]);
+    // The funds came back, so the explanation doesn't cover a later, smaller theft.
+    assert_eq!(recorded(&state, &[&[("a", 50)], &[], &[("a", 30)], &[("a", 30)]]), [0, 0, 0, 30]);
 }
 
 #[test]
@@ -104,7 +121,7 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
             next_due: at.plus_seconds(3_600),
             block: Some(BlockRef { height: 7, hash: "07".repeat(32).into() }),
             balances: Arc::new([((WALLET, asset), balance)].into()),
-            liquidity: None,
+            ..Compared::default()
         };
         let last = LastComparison::new(&ChainNodes::new());
         last.lock().insert(Item::Chain(network), Some(compared));

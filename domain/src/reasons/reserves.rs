@@ -5,6 +5,8 @@ use crate::{Asset, DiscrepancyId, Network, WalletId};
 crate::define_reasons! {
     discrepancy_not_open(discrepancy: DiscrepancyId) =
         "discrepancy {discrepancy} does not exist or is already resolved";
+    discrepancy_too_many_shortfalls(limit: usize) =
+        "a discrepancy can name at most {limit} addresses or UTXOs";
     discrepancy_id_taken() =
         "this ID belongs to another discrepancy, either open or resolved";
 

@@ -1,8 +1,7 @@
 //! The reconciliation aggregate: discrepancies between the log and either a chain or a read model.
 //!
-//! A discrepancy is a *surplus* if the other record has more than the log, and a *shortfall* if it
-//! has less. It stays open until a user resolves it with an explanation, or a quorum credits the
-//! surplus to a client.
+//! A wallet's discrepancy is always a *shortfall*: the chain has less than the log. It stays open
+//! until a user resolves it with an explanation. A surplus becomes a balance deposit instead.
 //!
 //! The server compares the records periodically, so repeated findings are deduplicated. While a
 //! discrepancy is open, only a larger shortfall is recorded for the same record. After an
@@ -20,6 +19,7 @@ use crate::{
     freeze::check_reason,
     policy::Label,
     reasons,
+    wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,6 +60,22 @@ events! {
     }
 }
 
+/// The maximum number of addresses or UTXOs that a discrepancy names.
+pub const MAX_NAMED_SHORTFALLS: usize = 20;
+
+/// The funds that are missing at one address, or in one UTXO.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Shortfall {
+    /// The address that should hold the funds.
+    pub address: Address,
+    /// The UTXO, on networks that have them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub utxo: Option<OutPoint>,
+    /// The missing amount in base units.
+    pub amount: Amount,
+}
+
 /// The record that disagrees with the log, and both values.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -73,10 +89,10 @@ pub enum DiscrepancyKind {
         asset: Asset,
         /// The balance according to the log, in base units.
         ledger: Amount,
-        /// The balance on chain, in base units.
+        /// `ledger` minus all shortfalls. A surplus at another address or UTXO doesn't count.
         chain: Amount,
-        /// On account-based networks, the address with a surplus, if exactly one has any.
-        address: Option<Address>,
+        /// The largest shortfalls, at most [`MAX_NAMED_SHORTFALLS`].
+        largest: Vec<Shortfall>,
         /// The block after which the on-chain balance was read.
         block: BlockRef,
     },
@@ -207,16 +223,18 @@ impl Reconciliation {
         let about = kind.about();
         let gap = kind.gap();
         let is_covered = match (&about, gap) {
-            (_, Gap::None) => true,
+            (_, Gap::None) | (ReconciledRecord::Balance(..), Gap::More(_)) => true,
             (ReconciledRecord::Balance(wallet, asset), Gap::Less(missing)) => {
                 self.shortfall(*wallet, *asset) >= Some(missing)
             }
-            (ReconciledRecord::Balance(..) | ReconciledRecord::Counter(_), _) => {
-                self.about.contains(&about)
-            }
+            (ReconciledRecord::Counter(_), _) => self.about.contains(&about),
         };
-        let explained = self.explained.get(&about.to_string());
-        !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
+        !is_covered && self.explained(&about) != gap
+    }
+
+    /// Returns the gap of the record's last resolved discrepancy.
+    pub fn explained(&self, about: &ReconciledRecord) -> Gap {
+        self.explained.get(&about.to_string()).map_or(Gap::None, |(_, gap)| *gap)
     }
 
     /// Returns whether a wallet has an open shortfall of an asset.
@@ -261,7 +279,12 @@ impl Aggregate for Reconciliation {
                 {
                     return ErrorCode::IdTaken.refuse(reasons::discrepancy_id_taken());
                 }
-                if let DiscrepancyKind::Balance { block, .. } = &new.kind {
+                if let DiscrepancyKind::Balance { block, largest, .. } = &new.kind {
+                    if largest.len() > MAX_NAMED_SHORTFALLS {
+                        return ErrorCode::DiscrepancyState.refuse(
+                            reasons::discrepancy_too_many_shortfalls(MAX_NAMED_SHORTFALLS),
+                        );
+                    }
                     check_name(block.hash.as_str())?;
                 }
                 // Idempotent, because every periodic comparison reports the same discrepancy again.

@@ -1,8 +1,5 @@
 //! Tests of the `Reconciliation` aggregate, which records discrepancies between the ledger and the
 //! chain.
-//!
-//! A discrepancy is a *surplus* if the chain has more than the ledger, and a *shortfall* if it has
-//! less. It is closed by resolving it with an explanation or, for a surplus, by crediting it.
 
 use super::*;
 use crate::tests::scenario::given;
@@ -24,7 +21,7 @@ fn found(n: u128, ledger: u128, chain: u128) -> DiscrepancyFound {
             asset: ETH,
             ledger,
             chain,
-            address: None,
+            largest: Vec::new(),
             block,
         },
         owner: OWNER,
@@ -32,38 +29,38 @@ fn found(n: u128, ledger: u128, chain: u128) -> DiscrepancyFound {
 }
 
 fn resolved(n: u128) -> DiscrepancyResolved {
-    let reason = "a stray payment to a change address".to_owned();
+    let reason = "the fee of a closed channel".to_owned();
     DiscrepancyResolved { discrepancy: DiscrepancyId(Uuid::from_u128(n)), user: OWNER, reason }
 }
 
 #[test]
 fn an_open_discrepancy_is_not_recorded_again() {
-    given::<Reconciliation>([])
-        .when(Command::Find(found(1, 10, 15)))
-        .then([found(1, 10, 15).into()]);
-    let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
-    open().when(Command::Find(found(2, 10, 15))).then_nothing();
+    given::<Reconciliation>([]).when(Command::Find(found(1, 10, 5))).then([found(1, 10, 5).into()]);
+    let open = || given::<Reconciliation>([found(1, 10, 5).into()]);
+    open().when(Command::Find(found(2, 10, 5))).then_nothing();
     open().when(Command::Find(found(2, 10, 99))).then_nothing();
-    open().when(Command::Find(found(1, 10, 15))).then_refused(ErrorCode::IdTaken);
+    open().when(Command::Find(found(1, 10, 5))).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
-fn equal_balances_are_not_a_discrepancy() {
-    given::<Reconciliation>([]).when(Command::Find(found(1, 10, 10))).then_nothing();
+fn only_a_shortfall_is_a_wallets_discrepancy() {
+    for chain in [10, 11] {
+        given::<Reconciliation>([]).when(Command::Find(found(1, 10, chain))).then_nothing();
+    }
 }
 
 #[test]
 fn an_explained_discrepancy_is_recorded_again_only_if_it_changes() {
-    let explained = || given::<Reconciliation>([found(1, 10, 15).into(), resolved(1).into()]);
-    explained().when(Command::Find(found(2, 20, 25))).then_nothing();
-    explained().when(Command::Find(found(2, 20, 26))).then([found(2, 20, 26).into()]);
-    explained().when(Command::Find(found(2, 15, 10))).then([found(2, 15, 10).into()]);
-    explained().when(Command::Find(found(1, 20, 26))).then_refused(ErrorCode::IdTaken);
+    let explained = || given::<Reconciliation>([found(1, 10, 5).into(), resolved(1).into()]);
+    explained().when(Command::Find(found(2, 20, 15))).then_nothing();
+    explained().when(Command::Find(found(2, 20, 14))).then([found(2, 20, 14).into()]);
+    explained().when(Command::Find(found(2, 10, 6))).then([found(2, 10, 6).into()]);
+    explained().when(Command::Find(found(1, 20, 14))).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_discrepancy_is_resolved_once_with_a_note() {
-    let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
+    let open = || given::<Reconciliation>([found(1, 10, 5).into()]);
     open().when(Command::Resolve(resolved(1))).then([resolved(1).into()]);
     open().when(Command::Resolve(resolved(2))).then_refused(ErrorCode::DiscrepancyState);
     let silent = DiscrepancyResolved { reason: String::new(), ..resolved(1) };
@@ -75,17 +72,17 @@ fn a_discrepancy_is_resolved_once_with_a_note() {
 #[test]
 fn an_open_discrepancy_does_not_hide_a_larger_shortfall() {
     let theft = || found(2, 50, 0);
-    for harmless in [found(1, 50, 51), found(1, 50, 49)] {
+    for harmless in [found(1, 50, 1), found(1, 50, 49)] {
         let open = given::<Reconciliation>([harmless.into()]);
         open.when(Command::Find(theft())).then([theft().into()]);
     }
-    let both = || given::<Reconciliation>([found(1, 50, 51).into(), theft().into()]);
+    let both = || given::<Reconciliation>([found(1, 50, 49).into(), theft().into()]);
     both().when(Command::Find(found(3, 50, 0))).then_nothing();
     both().when(Command::Find(found(3, 50, 1))).then_nothing();
 }
 
 #[test]
-fn a_shortfall_stays_open_when_a_surplus_is_resolved() {
-    let events = [found(1, 50, 51).into(), found(2, 50, 0).into(), resolved(1).into()];
+fn a_shortfall_stays_open_when_a_smaller_one_is_resolved() {
+    let events = [found(1, 50, 49).into(), found(2, 50, 0).into(), resolved(1).into()];
     given::<Reconciliation>(events).when(Command::Find(found(3, 50, 0))).then_nothing();
 }

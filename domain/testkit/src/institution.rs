@@ -6,7 +6,7 @@
 
 use crate::{
     TestLedger,
-    commands::{block, seen},
+    commands::{block, ltc_address, seen, txid},
     genesis::*,
     names::*,
 };
@@ -26,8 +26,9 @@ use strongroom_domain::{
     },
     price::{Quote, Quoted},
     proposal::{ReleaseKey, Unfreeze},
-    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved, Shortfall},
     transfer::Stopped,
+    wallet::OutPoint,
 };
 use uuid::Uuid;
 
@@ -130,11 +131,10 @@ pub fn stopped_and_released() -> TestLedger {
     run(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
     let quoted = quoted(ledger.now, 9_100);
     run(&mut ledger, Command::QuotePrice(quoted));
-    let report = balance_discrepancy(1, 15);
+    let report = balance_discrepancy(1, 5);
     let discrepancy = report.discrepancy;
     run(&mut ledger, Command::FindDiscrepancy(report));
-    let resolved =
-        DiscrepancyResolved { discrepancy, user: OLA, reason: "a stray payment".to_owned() };
+    let resolved = DiscrepancyResolved { discrepancy, user: OLA, reason: "a lost UTXO".to_owned() };
     run(&mut ledger, Command::ResolveDiscrepancy(resolved));
     let seen = surplus(&ledger, 5_000);
     let deposit = DepositId::derive(ETH.network(), &seen.locator);
@@ -170,7 +170,11 @@ pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
             asset: LTC,
             ledger,
             chain,
-            address: None,
+            largest: vec![Shortfall {
+                address: ltc_address(),
+                utxo: Some(OutPoint { txid: txid(1), vout: 0 }),
+                amount: ledger.saturating_sub(chain),
+            }],
             block: block(9),
         },
         owner: OLA,

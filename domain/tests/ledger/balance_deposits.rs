@@ -285,7 +285,7 @@ fn an_open_shortfall_blocks_balance_deposits() {
         asset: ETH,
         ledger: Amount::new(700),
         chain: Amount::ZERO,
-        address: None,
+        largest: Vec::new(),
         block: block(9),
     };
     ledger.run(Command::FindDiscrepancy(DiscrepancyFound {

@@ -44,16 +44,16 @@ fn without_a_source_there_are_no_prices() {
 fn a_discrepancy_is_resolved_by_its_owner_or_a_security_officer() {
     let mut ledger = TestLedger::with_officers();
     let unknown_owner =
-        DiscrepancyFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_discrepancy(1, 15) };
+        DiscrepancyFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_discrepancy(1, 5) };
     ledger.refused(Command::FindDiscrepancy(unknown_owner), ErrorCode::RoleMissing);
-    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(1, 15) };
+    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(1, 5) };
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     // The same discrepancy under another ID is not recorded twice.
-    assert_eq!(ledger.execute(Command::FindDiscrepancy(balance_discrepancy(2, 15))).unwrap(), []);
+    assert_eq!(ledger.execute(Command::FindDiscrepancy(balance_discrepancy(2, 5))).unwrap(), []);
     ledger.refused(resolved(1, INITIATOR), ErrorCode::RoleMissing);
     ledger.execute(resolved(1, OLA)).unwrap();
     ledger.refused(resolved(1, OLA), ErrorCode::DiscrepancyState);
-    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(3, 16) };
+    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(3, 4) };
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     ledger.execute(resolved(3, AUDITOR)).unwrap();
 }
@@ -61,7 +61,7 @@ fn a_discrepancy_is_resolved_by_its_owner_or_a_security_officer() {
 #[test]
 fn a_discrepancy_has_the_date_of_its_entry() {
     let mut ledger = TestLedger::with_officers();
-    let report = balance_discrepancy(1, 15);
+    let report = balance_discrepancy(1, 5);
     let discrepancy = report.discrepancy;
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     assert_eq!(ledger.state.reconciliation.get(discrepancy).unwrap().at, ledger.now);

@@ -265,14 +265,13 @@ fn a_token_is_not_credited_while_its_wallet_has_a_shortfall() {
     receive(&mut ledger, 9, 1_000);
     let recorded = Amount::new(1_000);
     let chain = Amount::new(990);
-    let address = None;
     let block = block(9);
     let kind = DiscrepancyKind::Balance {
         wallet: ETH_WALLET,
         asset: usdc(),
         ledger: recorded,
         chain,
-        address,
+        largest: Vec::new(),
         block,
     };
     let discrepancy = DiscrepancyFound { kind, owner: ANN, ..balance_discrepancy(1, 15) };

@@ -22,7 +22,7 @@ pub static DISCREPANCIES: Projection = Projection {
         Column::json(
             "kind",
             r#"{"balance":{"wallet":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","asset":"litecoin-regtest/ltc","ledger":"5","chain":"4"}}"#,
-            "What each of the two records says.",
+            "Both values. For a wallet, `largest` names the addresses or UTXOs that lack the most.",
         ),
         Column::id("owner", "The user who must explain the discrepancy."),
         Column::time("resolved_at", "When the discrepancy was explained.").optional(),

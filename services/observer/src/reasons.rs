@@ -15,8 +15,8 @@ strongroom_domain::define_reasons! {
     // Findings about balances.
     unrecorded_balance_changes(network: Network, discrepancies: Vec<Reason>) =
         "funds moved on {network} without a log entry: {discrepancies}";
-    observed_surplus(wallet: WalletId, amount: AssetAmount) =
-        "wallet {wallet} has a surplus of {amount}";
+    observed_surplus(address: &Address, amount: AssetAmount) =
+        "{address} has a surplus of {amount}";
     observed_shortfall(wallet: WalletId, amount: AssetAmount) =
         "wallet {wallet} has a shortfall of {amount}";
 

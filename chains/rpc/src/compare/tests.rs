@@ -3,29 +3,28 @@
 //!
 //! Not every difference is a discrepancy: in-flight transactions, unconfirmed deposits and events
 //! logged during the scan must be tolerated, without masking a real loss. Most tests build a
-//! [`WalletLog`], compare it with handwritten scan results, and assert on the [`Gap`]: `More` is a
-//! surplus on chain, and `Less` is a shortfall. An *item* is an NFT or another token with an ID
+//! [`WalletLog`], compare it with handwritten scan results, and assert on the total shortfall and
+//! surplus. An *item* is an NFT or another token with an ID
 //! within a collection.
 
 use super::*;
 use crate::{
-    connect,
-    tests::{Responses, serve},
+    BroadcastOutcome, IncomingPayment, IsOurs, OnChainBalance, ScannedBlock, TraceGap,
+    TransactionStatus,
 };
-use serde_json::json;
-use std::collections::BTreeSet;
-use strongroom_chains::bitcoin::Chain;
+use strongroom_chains::{SignedTx, TxParams};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
-    Network, ProposalId, SignerId, State, Stream, Timestamp, TransferId, UserId, WalletId,
+    AccountId, Address, AddressPath, Asset, BlockHash, Bytes, ClientId, DepositId, Event, KeyId,
+    Network, SignerId, State, Stream, Timestamp, Tokens, TransferId, Txid, WalletId,
     account::{AccountEvent, Opened},
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, QueuedForScreening},
-    policy::{PolicyDecision, Quorums},
-    reconciliation::{DiscrepancyKind, Gap},
-    transfer::{Approved, AttemptAuthorized, AttemptSigned, Requested, TransferEvent},
+    reconciliation::Gap,
+    transfer::{
+        AttemptAuthorized, AttemptSigned, InternalRequested, InternalTransfer, TransferEvent,
+    },
     wallet::{
-        AddressDerived, Created, FundsReceived, OutPoint, Tier, Utxo, UtxoAdded, UtxoRemoved,
-        UtxosReserved, UtxosSpent, WalletEvent,
+        AddressDerived, BalanceReserved, Created, FundsReceived, OutPoint, Tier, Utxo, UtxoAdded,
+        UtxoRemoved, UtxosReserved, UtxosSpent, WalletEvent,
     },
 };
 use uuid::Uuid;
@@ -96,97 +95,79 @@ impl WalletLog {
         self.wallet(UtxoAdded { utxo });
     }
 
-    /// Records a signed withdrawal that reserves UTXO `n` and has the same txid as `transaction`.
-    fn signed(&mut self, n: u8, transaction: &OutPoint) {
-        let intent = Intent {
-            transfer: TRANSFER,
-            account: ACCOUNT,
-            wallet: WALLET,
-            network: LTC.network(),
-            asset: LTC,
-            subtract_fee: false,
-            destination: "rltc1qpayee".parse().unwrap(),
-            request: None,
-            call: None,
-            to_contract: false,
-            external_id: None,
-            fee_account: ACCOUNT,
-            amount: Amount::new(1),
-            max_fee: Amount::new(1),
-        };
-        let decision = PolicyDecision {
-            policy_version: 1,
-            verdicts: Vec::new(),
-            quorums: Quorums::default(),
-            delay_s: 0,
-            checks: [].into(),
-            priced: None,
-        };
-        let proposal = Some(ProposalId(Uuid::from_u128(5)));
-        let initiator = UserId(Uuid::from_u128(6));
-        let client = ClientId(Uuid::from_u128(8));
-        self.transfer(Requested {
-            intent,
-            initiator,
-            proposal,
-            client,
-            refills: None,
-            decision,
-            cleared_until: None,
-        });
-        self.transfer(Approved {});
-        self.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(n)] });
+    /// Adds the deposit address with this index.
+    fn derive(&mut self, index: u32) {
+        let path = AddressPath::deposit(index);
+        self.wallet(AddressDerived { address: address(index), path, account: Some(ACCOUNT) });
+    }
+
+    /// Records a signed transfer of 400 to address 1, with the txid of `outpoint(7)`. On a UTXO
+    /// network it spends UTXO 1.
+    fn signed(&mut self, asset: Asset) {
+        let intent = strongroom_domain_testkit::builders::withdrawal_intent(
+            TRANSFER,
+            ACCOUNT,
+            WALLET,
+            asset,
+            address(1),
+            400,
+            10,
+        );
+        let (transfer, from) = (TRANSFER, AddressPath::OMNIBUS);
+        if asset == LTC {
+            self.wallet(UtxosReserved { transfer, outpoints: vec![outpoint(1)] });
+        } else {
+            let sums = intent.to_reserve().unwrap();
+            self.wallet(BalanceReserved {
+                transfer,
+                from,
+                account_nonce: Some(0),
+                own_pays_fee: false,
+                sums,
+            });
+        }
+        let internal =
+            InternalTransfer { from, to: WALLET, rotation: None, utxos: Vec::new(), allows: None };
+        self.transfer(InternalRequested { intent, internal });
         self.transfer(AttemptAuthorized {
             attempt: 1,
             unsigned: Bytes(vec![1]),
-            fee: Amount::new(1),
+            fee: Amount::new(10),
             key: KeyId(Uuid::from_u128(4)),
             signers: vec![SignerId(Uuid::from_u128(7))],
         });
-        let raw = Bytes(vec![2]);
-        let transaction = transaction.txid.clone();
-        self.transfer(AttemptSigned { attempt: 1, raw, transaction });
+        self.transfer(AttemptSigned {
+            attempt: 1,
+            raw: Bytes(vec![2]),
+            transaction: outpoint(7).txid,
+        });
     }
 
-    /// Takes the snapshot of the wallet's funds that a scan starts from.
-    fn recorded(&self) -> RecordedFunds {
-        self.copied().0
+    async fn start(&self, breadth: ScanBreadth, node: StubNode) -> WalletScan {
+        let network = self.0.network_of(WALLET).unwrap();
+        let selection = AddressSelection { breadth, named: BTreeSet::new() };
+        WalletScan::start(self, network, Arc::new(node), REQUIRED, &selection)
+            .await
+            .unwrap()
+            .unwrap()
     }
 
-    /// Copies the wallet's funds in batches, as a scan does, and collects the items to look for at
-    /// each address.
-    fn copied(&self) -> (RecordedFunds, NftCandidates) {
-        let mut items = NftCandidates::new();
-        let mut recorded = RecordedFunds::begin(&self.0, WALLET).unwrap();
-        let mut addresses = Vec::new();
-        while recorded.copy_addresses(&self.0, WALLET, &mut addresses, &mut items) {}
-        while recorded.copy_utxos(&self.0, WALLET) {}
-        let wallet = self.0.wallets[&WALLET].active().unwrap();
-        assert!(addresses.iter().eq(wallet.addresses.keys()));
-        (recorded, items)
+    async fn finish(&self, mut scan: WalletScan) -> ScanResult {
+        let (balances, _) = scan.response.as_mut().await.unwrap().unwrap();
+        scan.compare(self, balances).await.unwrap()
     }
 
-    /// Compares the snapshot `recorded` with the scan results `held`, and returns one result per
-    /// asset.
-    fn compare_all(
-        &self,
-        recorded: &RecordedFunds,
-        held: &[OnChainBalance],
-    ) -> Vec<DiscrepancyKind> {
-        let is_recorded = |outpoint: &OutPoint| is_recorded(&self.0, WALLET, outpoint);
-        recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
+    async fn scan(&self, node: StubNode) -> ScanResult {
+        self.finish(self.start(ScanBreadth::Full, node).await).await
     }
 
-    /// Like [`Self::compare_all`], for a wallet with exactly one asset.
-    fn compare(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> DiscrepancyKind {
-        let mut results = self.compare_all(recorded, held);
-        assert_eq!(results.len(), 1);
-        results.remove(0)
+    /// Returns the total shortfall and the total surplus if the chain has `held`.
+    async fn gaps(&self, held: &[OnChainBalance]) -> (u128, u128) {
+        gaps(&self.scan(node(held)).await)
     }
 
-    /// Returns the gap between the wallet's current funds and the scan results `held`.
-    fn gap(&self, held: &[OnChainBalance]) -> Gap {
-        self.compare(&self.recorded(), held).gap()
+    async fn selected(&self, breadth: ScanBreadth) -> Vec<Address> {
+        self.start(breadth, node(&[])).await.recorded.scope().0
     }
 }
 
@@ -196,75 +177,111 @@ impl ReadState for WalletLog {
     }
 }
 
-/// Completes a scan that started from the snapshot `recorded`, including asking a node whether our
-/// own transactions spent the missing UTXOs. The stub node has only the genesis block, and its
-/// mempool contains only the transaction of `in_mempool`.
-async fn gap_after_scan(
-    log: &WalletLog,
-    mut recorded: RecordedFunds,
-    held: &[OnChainBalance],
-    in_mempool: &OutPoint,
-) -> Gap {
-    let genesis = Chain::for_network(LTC.network()).unwrap().genesis;
-    let responses: Responses = vec![
-        (in_mempool.txid.to_string().leak(), json!({})),
-        ("getrawtransaction", json!({ "code": -5, "message": "No such mempool transaction" })),
-        ("getblockchaininfo", json!({ "blocks": 0, "bestblockhash": genesis })),
-        ("getblockhash", json!(genesis)),
-        ("getblock", json!({ "hash": genesis, "height": 0, "confirmations": 1, "tx": [] })),
-    ];
-    let node = connect(LTC.network(), serve(responses).await).unwrap();
-    for outpoint in
-        spent_by_own_transactions(log, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap()
-    {
-        recorded.mark_spent(&outpoint);
+fn gaps(result: &ScanResult) -> (u128, u128) {
+    let surplus = result.surpluses.values().map(|surplus| surplus.amount.units()).sum();
+    (result.shortfalls.values().map(|amount| amount.units()).sum(), surplus)
+}
+
+/// A node that reports the balances `held` as of block 9.
+struct StubNode {
+    /// Below 9, it stands for a node without historical state whose chain grows during the scan.
+    tip: u64,
+    held: Vec<OnChainBalance>,
+    /// The status of every transaction.
+    status: TransactionStatus,
+    trace_gap: Option<TraceGap>,
+}
+
+fn node(held: &[OnChainBalance]) -> StubNode {
+    StubNode { tip: 11, held: held.to_vec(), status: TransactionStatus::Unknown, trace_gap: None }
+}
+
+impl ChainNode for StubNode {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
+        Box::pin(async { Ok(block(self.tip)) })
     }
-    log.compare(&recorded, held).gap()
+
+    fn block_hash(&self, _: u64) -> NodeFuture<'_, Option<BlockHash>> {
+        unreachable!()
+    }
+
+    /// Every block pays 10 wei to the omnibus address.
+    fn block<'a>(
+        &'a self,
+        height: u64,
+        _: &'a Tokens,
+        _: IsOurs<'a>,
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
+        let DepositSeen { address: to, asset, origin, locator, source_addresses, .. } = seen(ETH).1;
+        let arrivals = vec![IncomingPayment {
+            to,
+            asset,
+            amount: Amount::new(10),
+            origin,
+            locator,
+            source_addresses,
+        }];
+        let trace_gap = self.trace_gap.clone();
+        let scanned = ScannedBlock {
+            at: block(height),
+            previous: None,
+            arrivals,
+            ignored: BTreeSet::new(),
+            trace_gap,
+        };
+        Box::pin(async { Ok(Some(scanned)) })
+    }
+
+    fn tx_params(&self, _: u16) -> NodeFuture<'_, TxParams> {
+        unreachable!()
+    }
+
+    fn submit<'a>(&'a self, _: &'a SignedTx, _: u64) -> NodeFuture<'a, BroadcastOutcome> {
+        unreachable!()
+    }
+
+    fn status<'a>(&'a self, _: &'a Txid, _: u64) -> NodeFuture<'a, TransactionStatus> {
+        Box::pin(async { Ok(self.status.clone()) })
+    }
+
+    fn on_chain_balances<'a>(
+        &'a self,
+        _: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
+        let held = self.held.clone();
+        Box::pin(async { Ok(Some(OnChainBalances { held, ..OnChainBalances::at(block(9)) })) })
+    }
+
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+        unreachable!()
+    }
 }
 
-/// The block at which the scan observed the chain.
-fn block() -> BlockRef {
-    BlockRef { height: 9, hash: "09".repeat(32).into() }
+fn block(height: u64) -> BlockRef {
+    BlockRef { height, hash: format!("{height:064x}").into() }
 }
 
-#[test]
-fn a_utxo_missing_on_chain_is_a_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+fn address(index: u32) -> Address {
+    if index == 0 { "rltc1qours".parse() } else { format!("rltc1qclient{index}").parse() }.unwrap()
+}
+
+fn ether(index: u32, amount: u128) -> OnChainBalance {
+    OnChainBalance::balance(&address(index), ETH, Amount::new(amount))
+}
+
+/// A wallet with UTXO 1, of 500.
+fn with_utxo() -> WalletLog {
+    let mut log = WalletLog::on(LTC.network());
     log.utxo(1, 500);
-    assert_eq!(log.gap(&[utxo(1, 500, CONFIRMED)]), Gap::None);
-    let result = log.compare(&log.recorded(), &[]);
-    let ledger = Amount::new(500);
-    let chain = Amount::ZERO;
-    let wallet = WALLET;
-    let asset = LTC;
-    let address = None;
-    let expected =
-        DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block: block() };
-    assert_eq!(result, expected);
-    assert_eq!(result.gap(), Gap::Less(Amount::new(500)), "the chain lacks the UTXO");
+    log
 }
 
-#[test]
-fn each_asset_of_a_utxo_is_compared() {
-    let ada = Network::CARDANO.native_asset();
-    let usdx = "cardano/usdx".parse().unwrap();
-    let mut log = WalletLog::on(Network::CARDANO);
-    let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
-    log.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
-    let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, CONFIRMED) };
-    let gaps = |on_chain_balances: &[OnChainBalance]| {
-        let results = log.compare_all(&log.recorded(), on_chain_balances);
-        results.iter().map(DiscrepancyKind::gap).collect::<Vec<_>>()
-    };
-    assert_eq!(gaps(&[held(ada, 500), held(usdx, 7)]), [Gap::None, Gap::None]);
-    assert_eq!(gaps(&[held(ada, 500)]), [Gap::None, Gap::Less(Amount::new(7))]);
-}
-
-#[test]
-fn an_unrecorded_utxo_is_a_discrepancy_once_it_is_confirmed() {
-    let log = WalletLog::on(Network::LITECOIN_REGTEST);
-    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED - 1)]), Gap::None);
-    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED)]), Gap::More(Amount::new(70)));
+/// A wallet with 900 wei at the omnibus address, and nothing at address 1.
+fn with_ether() -> WalletLog {
+    let mut log = WalletLog::on(ETH.network());
+    log.derive(1);
+    log.received(8, ETH, 900);
+    log
 }
 
 /// Returns the stream and the first event of a deposit of 70 at `outpoint(9)`.
@@ -285,157 +302,187 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
     (Stream::Deposit(deposit), seen)
 }
 
-#[test]
-fn a_confirming_deposit_is_not_a_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    let (deposit, seen) = seen(LTC);
-    log.put(deposit, DepositEvent::from(seen));
-    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED)]), Gap::None);
+#[tokio::test]
+async fn each_utxo_is_compared_without_netting() {
+    let log = with_utxo();
+    assert_eq!(log.gaps(&[utxo(1, 500, CONFIRMED)]).await, (0, 0));
+    assert_eq!(log.gaps(&[utxo(1, 499, CONFIRMED)]).await, (1, 0));
+    assert_eq!(log.gaps(&[utxo(9, 500, CONFIRMED - 1)]).await, (500, 0));
+    assert_eq!(log.gaps(&[utxo(9, 500, CONFIRMED)]).await, (500, 500));
 }
 
-/// Otherwise the deposit could be credited twice: once when users resolve the surplus, and again
-/// when it passes screening.
-#[test]
-fn a_deposit_pending_screening_is_not_a_discrepancy() {
+#[tokio::test]
+async fn a_discrepancy_sums_all_shortfalls_and_names_the_largest() {
+    let mut log = WalletLog::on(LTC.network());
+    for n in 1..=25 {
+        log.utxo(n, n.into());
+    }
+    let discrepancies = log.scan(node(&[])).await.discrepancies(|_| true);
+    let [kind @ DiscrepancyKind::Balance { largest, .. }] = &discrepancies[..] else { panic!() };
+    assert_eq!(kind.gap(), Gap::Less(Amount::new(325)));
+    let named = largest.iter().map(|shortfall| shortfall.utxo.clone().unwrap());
+    assert!(named.eq((6..=25).rev().map(outpoint)), "{largest:?}");
+}
+
+#[tokio::test]
+async fn each_asset_of_a_utxo_is_compared() {
+    let ada = Network::CARDANO.native_asset();
+    let usdx = "cardano/usdx".parse().unwrap();
+    let mut log = WalletLog::on(Network::CARDANO);
+    let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
+    log.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
+    let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, CONFIRMED) };
+    assert_eq!(log.gaps(&[held(ada, 500), held(usdx, 7)]).await, (0, 0));
+    assert_eq!(log.gaps(&[held(ada, 500)]).await, (7, 0));
+}
+
+#[tokio::test]
+async fn an_uncredited_deposit_is_no_surplus_even_if_recorded_during_the_scan() {
     for asset in [LTC, ETH] {
         let mut log = WalletLog::on(asset.network());
+        let held = [OnChainBalance { asset, ..utxo(9, 70, CONFIRMED) }];
+        let scan = log.start(ScanBreadth::Full, node(&held)).await;
         let (deposit, seen) = seen(asset);
         log.put(deposit, DepositEvent::from(seen));
+        assert_eq!(gaps(&log.finish(scan).await), (0, 0), "{asset}");
         log.put(deposit, DepositEvent::from(QueuedForScreening { confirmations: REQUIRED }));
-        assert_eq!(
-            log.gap(&[OnChainBalance { asset, ..utxo(9, 70, CONFIRMED) }]),
-            Gap::None,
-            "{asset}"
-        );
+        assert_eq!(log.gaps(&held).await, (0, 0), "{asset}");
     }
 }
 
-#[test]
-fn events_during_a_scan_cause_no_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
-    let recorded = log.recorded();
-    // While the node scans, a deposit is credited and the earlier UTXO is spent.
-    log.utxo(2, 70);
-    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    log.wallet(UtxosSpent { transfer: TRANSFER });
-    let on_chain_balances = [utxo(1, 500, CONFIRMED), utxo(2, 70, CONFIRMED)];
-    assert_eq!(log.compare(&recorded, &on_chain_balances).gap(), Gap::None);
-    assert_eq!(log.compare(&recorded, &on_chain_balances[..1]).gap(), Gap::None);
+#[tokio::test]
+async fn events_during_a_scan_cause_no_difference() {
+    for held in [vec![], vec![utxo(1, 500, CONFIRMED), utxo(2, 70, CONFIRMED)]] {
+        let mut log = with_utxo();
+        let scan = log.start(ScanBreadth::Full, node(&held)).await;
+        log.utxo(2, 70);
+        log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+        log.wallet(UtxosSpent { transfer: TRANSFER });
+        assert_eq!(gaps(&log.finish(scan).await), (0, 0));
+    }
+    let mut log = with_ether();
+    let scan = log.start(ScanBreadth::Full, node(&[ether(0, 900)])).await;
+    log.received(9, ETH, 100);
+    assert_eq!(gaps(&log.finish(scan).await), (0, 0));
 }
 
-/// The snapshot is copied in batches (`COPY_BATCH` is 2 in tests). A UTXO that is reserved between
-/// two batches must still be copied.
+/// `COPY_BATCH` is 2 in tests.
 #[test]
-fn events_between_copy_batches_cause_no_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+fn a_utxo_that_is_reserved_between_two_batches_is_still_copied() {
+    let mut log = WalletLog::on(LTC.network());
     for n in 1..=5 {
         log.utxo(n, 500);
     }
-    let mut recorded = RecordedFunds::begin(&log.0, WALLET).unwrap();
-    assert!(recorded.copy_utxos(&log.0, WALLET), "more UTXOs remain to be copied");
-    log.utxo(0, 70);
+    let mut recorded = RecordedUtxos::new(WALLET, LTC);
+    assert!(recorded.copy_utxos(&log.0), "more UTXOs remain to be copied");
     log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
-    while recorded.copy_utxos(&log.0, WALLET) {}
-    let utxos = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
-    let on_chain_balances = utxos.map(|(n, amount)| utxo(n, amount, CONFIRMED));
-    assert_eq!(log.compare(&recorded, &on_chain_balances).gap(), Gap::None);
-    let lacks = log.compare(&recorded, &on_chain_balances[..5]).gap();
-    assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
+    while recorded.copy_utxos(&log.0) {}
+    assert!(recorded.utxos.into_keys().eq((1..=5).map(outpoint)));
 }
 
 #[tokio::test]
-async fn inputs_and_change_of_an_open_transfer_cause_no_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
-    log.signed(1, &outpoint(2));
-    // Before the transaction is mined, the node reports its input. Afterwards, it reports the
-    // change.
-    assert_eq!(log.gap(&[utxo(1, 500, CONFIRMED)]), Gap::None);
-    let change = [utxo(2, 400, CONFIRMED)];
-    assert_eq!(gap_after_scan(&log, log.recorded(), &change, &outpoint(7)).await, Gap::None);
+async fn a_missing_input_is_ours_only_if_the_node_has_our_transaction() {
+    let mut log = with_utxo();
+    let in_mempool = StubNode { status: TransactionStatus::InMempool, ..node(&[]) };
+    let scan = log.start(ScanBreadth::Full, in_mempool).await;
+    log.signed(LTC);
+    assert_eq!(gaps(&log.finish(scan).await), (0, 0));
+    assert_eq!(log.gaps(&[utxo(7, 90, CONFIRMED)]).await, (0, 0), "its change is on chain");
+    assert_eq!(log.gaps(&[]).await, (500, 0));
 }
 
-/// The input is gone, but the node doesn't know our transaction, so another transaction spent it.
 #[tokio::test]
-async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
-    log.signed(1, &outpoint(2));
-    let theft = outpoint(7);
-    let gap = gap_after_scan(&log, log.recorded(), &[], &theft).await;
-    assert_eq!(gap, Gap::Less(Amount::new(500)));
-}
-
-#[test]
-fn a_reserved_utxo_must_still_be_on_the_chain() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
+async fn a_reserved_utxo_must_be_on_chain_unless_a_reorg_removed_it() {
+    let mut log = with_utxo();
     log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    assert_eq!(log.gap(&[]), Gap::Less(Amount::new(500)));
-}
-
-#[test]
-fn a_utxo_removed_by_a_reorg_is_not_a_discrepancy() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
-    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    assert_eq!(log.gaps(&[]).await, (500, 0));
     log.wallet(UtxoRemoved { outpoint: outpoint(1) });
-    assert_eq!(log.gap(&[]), Gap::None);
+    assert_eq!(log.gaps(&[]).await, (0, 0));
 }
 
-#[test]
-fn any_deviation_of_a_balance_is_a_discrepancy() {
-    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
-    log.received(8, ETH, 900);
-    let balance = |chain: u128| OnChainBalance { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
-    let gap = |chain: u128| log.gap(&[balance(chain)]);
-    assert_eq!(gap(900), Gap::None);
-    assert_eq!(gap(901), Gap::More(Amount::new(1)));
-    assert_eq!(gap(0), Gap::Less(Amount::new(900)));
-    let recorded = log.recorded();
-    log.received(8, ETH, 100);
-    let gap = log.compare(&recorded, &[balance(900)]).gap();
-    assert_eq!(gap, Gap::None, "a deposit credited during the scan is not a discrepancy");
+#[tokio::test]
+async fn each_address_and_asset_is_compared_without_netting() {
+    let log = with_ether();
+    assert_eq!(log.gaps(&[ether(0, 900)]).await, (0, 0));
+    let result = log.scan(node(&[ether(0, 850), ether(1, 50)])).await;
+    assert_eq!(gaps(&result), (50, 50));
+    assert_eq!(result.on_chain, [((WALLET, ETH), Amount::new(900))].into());
+    let token = OnChainBalance { asset: "ethereum-dev/dai".parse().unwrap(), ..ether(0, 900) };
+    assert_eq!(log.gaps(&[token]).await, (900, 900));
 }
 
-#[test]
-fn a_surplus_names_its_address_unless_there_are_several() {
-    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
-    let path = AddressPath::deposit(1);
-    let client: Address = "rltc1qclient".parse().unwrap();
-    let account = Some(ACCOUNT);
-    log.wallet(AddressDerived { address: client.clone(), path, account });
-    log.received(8, ETH, 900);
-    let at = |address: &Address, chain: u128| OnChainBalance {
-        address: address.clone(),
-        asset: ETH,
-        outpoint: None,
-        ..utxo(0, chain, 1)
-    };
-    let own: Address = "rltc1qours".parse().unwrap();
-    let surplus_address = |own_chain, client_chain| {
-        let on_chain_balances = [at(&own, own_chain), at(&client, client_chain)];
-        let DiscrepancyKind::Balance { address, .. } =
-            log.compare(&log.recorded(), &on_chain_balances)
-        else {
-            panic!()
-        };
-        address
-    };
-    assert_eq!(surplus_address(900, 5), Some(client.clone()));
-    assert_eq!(
-        surplus_address(890, 5),
-        Some(client.clone()),
-        "a shortfall at another address doesn't matter"
-    );
-    assert_eq!(surplus_address(901, 5), None);
+/// In some collections, an attacker can mint and send such amounts at will.
+#[tokio::test]
+async fn an_overflowing_total_saturates() {
+    let result = with_ether().scan(node(&[ether(0, u128::MAX), ether(1, u128::MAX)])).await;
+    assert_eq!(result.on_chain[&(WALLET, ETH)], Amount::new(u128::MAX));
+}
+
+#[tokio::test]
+async fn an_unbooked_transfer_counts_at_both_addresses_once_it_is_mined() {
+    let mut log = with_ether();
+    log.signed(ETH);
+    for (tip, mined, [sender, receiver], expected) in [
+        (11, 9, [495, 400], (0, 0)),
+        (11, 9, [495, 0], (400, 0)),
+        (11, 10, [495, 0], (405, 0)),
+        // Without historical state, each address may have been read before or after the transfer.
+        (8, 9, [495, 0], (0, 0)),
+        (8, 9, [900, 400], (0, 0)),
+    ] {
+        let status = TransactionStatus::in_block(block(mined), tip, true, Some(Amount::new(5)));
+        let node = StubNode { tip, status, ..node(&[ether(0, sender), ether(1, receiver)]) };
+        assert_eq!(gaps(&log.scan(node).await), expected, "{tip} {mined} {sender} {receiver}");
+    }
+}
+
+#[tokio::test]
+async fn a_confirming_deposit_neither_hides_nor_causes_a_shortfall() {
+    for (tip, height, on_chain, missing) in
+        [(11, 9, 970, 0), (11, 9, 900, 70), (11, 10, 900, 0), (8, 9, 900, 0)]
+    {
+        let mut log = with_ether();
+        let (deposit, seen) = seen(ETH);
+        log.put(deposit, DepositEvent::from(DepositSeen { block: block(height), ..seen }));
+        let result = log.scan(StubNode { tip, ..node(&[ether(0, on_chain)]) }).await;
+        assert_eq!(gaps(&result), (missing, 0), "{tip} {height} {on_chain}");
+    }
+}
+
+/// 5,500 addresses take 11 Multicall3 requests per asset.
+#[tokio::test]
+async fn a_routine_scan_reads_the_active_addresses_and_one_slice_of_the_rest() {
+    let mut log = WalletLog::on(ETH.network());
+    for index in 1..100_000 {
+        log.derive(index);
+    }
+    for index in 1..=10_000 {
+        let amount = Amount::new(if index <= 1_000 { 10_u128.pow(18) } else { 1 });
+        let path = AddressPath::deposit(index);
+        log.wallet(FundsReceived { deposit: DepositId(Uuid::nil()), path, asset: ETH, amount });
+    }
+    let (deposit, seen) = seen(ETH);
+    log.put(deposit, DepositEvent::from(DepositSeen { address: address(99_999), ..seen }));
+    let mut rotation = SliceRotation::default();
+    assert_eq!(rotation.breadth(Timestamp::EPOCH, false), ScanBreadth::Full, "after a restart");
+    let mut read = BTreeSet::new();
+    for _ in 0..SLICES {
+        let selected = log.selected(rotation.breadth(Timestamp::EPOCH, false)).await;
+        assert!(selected.len() <= 5_500, "{}", selected.len());
+        assert!([0, 1_000, 99_999].iter().all(|index| selected.contains(&address(*index))));
+        read.extend(selected);
+        rotation.advance();
+    }
+    assert_eq!(read.len(), 100_000);
+    let for_reserves =
+        BTreeSet::from_iter(log.selected(rotation.breadth(Timestamp::EPOCH, true)).await);
+    assert!((1..=10_000).all(|index| for_reserves.contains(&address(index))));
 }
 
 /// A scan looks for an item at the address where the log records it, and at every address of a
 /// client who has an account for it. The wallet's four addresses span several copy batches.
-#[test]
-fn nft_candidates_cover_recorded_items_and_client_accounts() {
+#[tokio::test]
+async fn nft_candidates_cover_recorded_items_and_client_accounts() {
     let mut log = WalletLog::on(Network::ETHEREUM_DEV);
     let item = |text: &str| text.parse::<Asset>().unwrap();
     let seventh = item("ethereum-dev/bayc#7");
@@ -462,89 +509,8 @@ fn nft_candidates_cover_recorded_items_and_client_accounts() {
         ("rltc1qours", [seventh, eighth].into()),
     ];
     let expected = expected.map(|(address, items)| (address.parse().unwrap(), items));
-    assert_eq!(log.copied().1, NftCandidates::from(expected));
-}
-
-#[test]
-fn each_asset_of_a_wallet_is_compared_separately() {
-    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
-    let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
-    log.received(8, ETH, 900);
-    log.received(9, usdc, 50);
-    let held =
-        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
-    let other: Asset = "ethereum-dev/dai".parse().unwrap();
-    let on_chain_balances = [held(ETH, 900), held(other, 7)];
-    let compared = log.compare_all(&log.recorded(), &on_chain_balances);
-    let gaps: BTreeMap<String, Gap> =
-        compared.iter().map(|result| (result.about().to_string(), result.gap())).collect();
-    let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
-    assert_eq!((gap(ETH), gap(usdc)), (Gap::None, Gap::Less(Amount::new(50))));
     assert_eq!(
-        gap(other),
-        Gap::More(Amount::new(7)),
-        "it arrived before the policy admitted the token"
-    );
-}
-
-/// An attacker can mint and send such items at will, so their sum must saturate instead of aborting
-/// the comparison.
-#[test]
-fn an_overflowing_surplus_of_unsolicited_items_saturates() {
-    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
-    log.received(8, ETH, 900);
-    let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
-    let held =
-        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
-    let client =
-        OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
-    let on_chain_balances = [held(ETH, 900), held(sword, u128::MAX), client];
-    let compared = log.compare_all(&log.recorded(), &on_chain_balances);
-    let gaps: Vec<_> = compared.iter().map(DiscrepancyKind::gap).collect();
-    assert_eq!(gaps, [Gap::None, Gap::More(Amount::new(u128::MAX))]);
-}
-
-#[test]
-fn on_chain_totals_are_summed_per_wallet_and_asset() {
-    let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
-    let held =
-        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
-    // A token can be at several addresses of the wallet.
-    let on_chain_balances = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
-    let on_chain = totals(&[(WALLET, on_chain_balances)].into());
-    let expected = [((WALLET, ETH), Amount::new(900)), ((WALLET, usdc), Amount::new(40))];
-    assert_eq!(on_chain, expected.into());
-}
-
-/// UTXO 1 is spent by our own transaction in the mempool, so only UTXO 2 counts as missing.
-#[tokio::test]
-async fn a_utxo_that_we_spend_during_the_scan_is_not_a_shortfall() {
-    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
-    log.utxo(1, 500);
-    log.utxo(2, 70);
-    let recorded = log.recorded();
-    log.signed(1, &outpoint(9));
-    let gap = gap_after_scan(&log, recorded, &[], &outpoint(9)).await;
-    assert_eq!(gap, Gap::Less(Amount::new(70)));
-}
-
-/// Solana and Tron nodes report current balances, which include deposits that are still confirming.
-/// The log's side must include them too, or they would offset a loss.
-#[test]
-fn a_confirming_deposit_does_not_hide_a_shortfall() {
-    let gap_at = |height, on_chain| {
-        let mut log = WalletLog::on(Network::ETHEREUM_DEV);
-        log.received(1, ETH, 50);
-        let (deposit, mut seen) = seen(ETH);
-        seen.block.height = height;
-        log.put(deposit, DepositEvent::from(seen));
-        log.gap(&[OnChainBalance { asset: ETH, outpoint: None, ..utxo(9, on_chain, CONFIRMED) }])
-    };
-    assert_eq!(gap_at(block().height, 120), Gap::None);
-    assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));
-    assert_eq!(
-        gap_at(block().height + 1, 50),
-        Gap::None,
-        "the deposit is in a later block than the scan"
+        log.start(ScanBreadth::Full, node(&[])).await.recorded.scope().2,
+        NftCandidates::from(expected)
     );
 }

@@ -247,7 +247,7 @@ impl SolanaNode {
     }
 
     /// Drops deposits of tokens with an unsupported extension. Reconciliation later reports them as
-    /// a discrepancy. A transfer fee is acceptable here, because the client is credited with the
+    /// a surplus. A transfer fee is acceptable here, because the client is credited with the
     /// amount actually received.
     pub(super) async fn drop_unsupported(
         &self,

@@ -10,16 +10,22 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
+    Address, Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
     fact_content, missing_observers,
     reconciliation::{DiscrepancyKind, Gap, ReconciledRecord},
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
 };
-use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
+use strongroom_rpc::{
+    AddressSelection, FundsLocation, SLICES, ScanResult, SliceRotation, TransactionStatus,
+    WalletScan,
+};
 use strongroom_worker::{Log as _, Next, StateReason, StepError, after};
 
+/// A surplus raises an alert after this many regular comparison intervals. The server may need a
+/// whole rotation to find and credit it.
+const SURPLUS_INTERVALS: u32 = SLICES + 2;
 /// So many comparisons in a row must find a gap before its alert opens.
 const LOOKS_BEFORE_ALERT: u32 = 3;
 /// While an alert is open, comparisons are this many times further apart than before it.
@@ -36,8 +42,13 @@ pub(super) struct BalancesScratch {
     awaited: BTreeSet<AttestedFact>,
     /// The number of comparisons since a new fact began to wait.
     comparisons: u32,
-    /// The gaps between the log and the chain that the last comparison found.
+    /// The sums of the shortfalls that the last comparison found.
     gaps: BTreeMap<ReconciledRecord, SeenGap>,
+    /// Each surplus worth sweeping, with the time of its alert and its amount when first found.
+    surpluses: BTreeMap<FundsLocation, (Timestamp, Amount)>,
+    slices: SliceRotation,
+    /// The addresses that the next comparison reads in any case.
+    recheck: BTreeSet<Address>,
 }
 
 #[derive(Clone, Copy)]
@@ -76,7 +87,17 @@ impl Observer {
         if self.custody.now() < due {
             return Ok(Next::Wait(balances.wait(chain.network).until(due)));
         }
-        if let Some(result) = self.scan(chain).await? {
+        let breadth = balances.slices.breadth(self.custody.now(), !claims.is_empty());
+        let selection = AddressSelection { breadth, named: balances.recheck.clone() };
+        if let Some(result) = self.scan(chain, &selection).await? {
+            balances.slices.advance();
+            let grace_s = u64::from(self.settings.compare_every_s.get())
+                .saturating_mul(SURPLUS_INTERVALS.into());
+            let alert_at = self.custody.now().plus_seconds(grace_s);
+            self.custody.read(|state| {
+                balances.recheck = result.addresses_to_recheck(state);
+                balances.note_surpluses(state, &result, alert_at);
+            });
             if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alert()) {
                 self.custody.read(|state| balances.note_gaps(state, &result));
                 balances.gaps_noted_at = self.custody.now();
@@ -98,12 +119,11 @@ impl Observer {
 
     fn pause_between_comparisons(&self, scratch: &BalancesScratch) -> Duration {
         let every = Duration::from_secs(self.settings.compare_every_s.get().into());
-        // A busy wallet often has more on its chain than in the log, so only missing money is looked at again soon.
         let soon = self.pause_before_alert();
-        let pause = |seen: &SeenGap| match (seen.gap, seen.status) {
-            (Gap::Less(_), GapStatus::New(_)) => soon,
-            (Gap::Less(_), GapStatus::Alarming) => soon.saturating_mul(SLOWER_AFTER_ALERT),
-            (Gap::Less(_) | Gap::More(_) | Gap::None, _) => every,
+        let pause = |seen: &SeenGap| match seen.status {
+            GapStatus::New(_) => soon,
+            GapStatus::Alarming => soon.saturating_mul(SLOWER_AFTER_ALERT),
+            GapStatus::Recorded => every,
         };
         scratch.gaps.values().map(pause).fold(every, Duration::min)
     }
@@ -137,18 +157,28 @@ impl Observer {
     }
 
     /// Compares all wallets of the network with the node. `None` if there is nothing to compare.
-    async fn scan(&self, chain: &Chain) -> Result<Option<ScanResult>, StepError> {
+    async fn scan(
+        &self,
+        chain: &Chain,
+        selection: &AddressSelection,
+    ) -> Result<Option<ScanResult>, StepError> {
         let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
         else {
             return Ok(None);
         };
-        let Some(height) = chain.confirmed_height(confirmations).await? else { return Ok(None) };
-        let scan =
-            WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
+        let scan = WalletScan::start(
+            &self.custody,
+            chain.network,
+            Arc::clone(&chain.node),
+            confirmations,
+            selection,
+        )
+        .await
+        .map_err(StepError::unavailable)?;
         let Some(mut scan) = scan else { return Ok(None) };
         let busy = || StepError::Unavailable(reasons::observer_node_busy());
         let (on_chain_balances, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
-        Ok(Some(scan.compare(&self.custody, on_chain_balances, confirmations).await?))
+        Ok(Some(scan.compare(&self.custody, on_chain_balances).await?))
     }
 
     /// Whether the chain has each confirmed payment of the wallet that observers haven't signed yet. A false one would lower
@@ -183,16 +213,15 @@ impl SeenGap {
     fn updated(before: Option<Self>, gap: Gap, is_recorded: bool) -> Self {
         let new = Self { gap, status: GapStatus::New(1) };
         // Missing money counts whatever its amount, because an attacker can change that between two comparisons.
-        let is_same = |before: &Self| {
-            before.gap == gap || matches!((before.gap, gap), (Gap::Less(_), Gap::Less(_)))
-        };
-        let Some(before) = before.filter(is_same) else { return new };
+        let Some(before) = before else { return new };
         let status = match before.status {
             GapStatus::New(looks) if looks < LOOKS_BEFORE_ALERT - 1 => {
                 GapStatus::New(looks.saturating_add(1))
             }
             GapStatus::New(_) => GapStatus::Alarming,
-            GapStatus::Alarming | GapStatus::Recorded if is_recorded && before.gap == gap => {
+            GapStatus::Alarming | GapStatus::Recorded
+                if is_recorded && gap.shortfall() <= before.gap.shortfall() =>
+            {
                 GapStatus::Recorded
             }
             // A new amount is a new alert. Otherwise an alert about one wei would stand for any later theft.
@@ -217,39 +246,37 @@ impl BalancesScratch {
     fn note_gaps(&mut self, state: &State, result: &ScanResult) {
         let seen_gap = |balance: &DiscrepancyKind| {
             let about = balance.about();
-            let before = self.gaps.get(&about).copied();
-            let seen = match (balance.gap(), result.unbooked.get(&about)) {
-                (Gap::None, _) => None,
-                // The true gap is unknown at the moment, so one that had its alert stays as it was.
-                (Gap::Less(missing), Some(spent)) if missing <= *spent => {
-                    before.filter(|before| !matches!(before.status, GapStatus::New(_)))
-                }
-                (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
-                    // A shortfall keeps its alert until a user has explained it.
-                    let is_unexplained = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.has_shortfall(wallet, asset));
-                    let is_recorded =
-                        !is_unexplained && !state.reconciliation.needs_recording(balance);
-                    Some(SeenGap::updated(before, gap, is_recorded))
-                }
-            };
-            Some((about, seen?))
+            // A shortfall keeps its alert until a user has explained it.
+            let is_open = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.has_shortfall(wallet, asset));
+            let explained = state.reconciliation.explained(&about).shortfall();
+            let is_recorded = !is_open && balance.gap().shortfall() <= explained;
+            let seen = SeenGap::updated(self.gaps.get(&about).copied(), balance.gap(), is_recorded);
+            (about, seen)
         };
-        self.gaps = result.balances.iter().filter_map(seen_gap).collect();
+        self.gaps = result.discrepancies(|_| true).iter().map(seen_gap).collect();
+    }
+
+    /// Tracks surpluses by location alone, so that sending dust neither delays nor repeats an alert.
+    fn note_surpluses(&mut self, state: &State, result: &ScanResult, alert_at: Timestamp) {
+        let tracked = result.notable_surpluses(state).filter_map(|location| {
+            let new = (alert_at, result.surpluses.get(location)?.amount);
+            Some((location.clone(), self.surpluses.get(location).copied().unwrap_or(new)))
+        });
+        self.surpluses = tracked.collect();
     }
 
     fn wait(&self, network: Network) -> StateReason {
         let alarming = self.gaps.iter().filter(|(_, seen)| seen.status == GapStatus::Alarming);
         let discrepancy = |(about, seen): (&ReconciledRecord, &SeenGap)| {
             let ReconciledRecord::Balance(wallet, asset) = *about else { return None };
-            match seen.gap {
-                Gap::More(amount) => Some(reasons::observed_surplus(wallet, asset.amount(amount))),
-                Gap::Less(amount) => {
-                    Some(reasons::observed_shortfall(wallet, asset.amount(amount)))
-                }
-                Gap::None => None,
-            }
+            Some(reasons::observed_shortfall(wallet, asset.amount(seen.gap.shortfall()?)))
         };
-        let mut gaps: Vec<_> = alarming.filter_map(discrepancy).collect();
+        let overdue =
+            self.surpluses.iter().filter(|(_, (alert_at, _))| *alert_at <= self.compared_at);
+        let surpluses = overdue.map(|(location, (_, amount))| {
+            reasons::observed_surplus(&location.address, location.asset.amount(*amount))
+        });
+        let mut gaps: Vec<_> = alarming.filter_map(discrepancy).chain(surpluses).collect();
         if gaps.is_empty() {
             return StateReason::new(reasons::awaiting_balance_comparison());
         }
@@ -269,14 +296,9 @@ async fn holds_reserve(
     result: &ScanResult,
 ) -> Result<bool, StepError> {
     let missing = |asset| {
-        let balance = result
-            .balances
-            .iter()
-            .find(|balance| balance.about() == ReconciledRecord::Balance(wallet, asset));
-        match balance.map(DiscrepancyKind::gap) {
-            Some(Gap::Less(missing)) => missing,
-            Some(Gap::None | Gap::More(_)) | None => Amount::ZERO,
-        }
+        let shortfalls =
+            result.shortfalls.iter().filter(|(at, _)| at.wallet == wallet && at.asset == asset);
+        shortfalls.fold(Amount::ZERO, |sum, (_, amount)| sum.saturating_add(*amount))
     };
     // The proof can't admit that more is missing than the wallet held when the epoch was opened.
     let has_all =
@@ -314,15 +336,15 @@ mod tests {
     }
 
     #[test]
-    fn a_surplus_that_changes_has_no_alert() {
-        let looks = [1, 2, 3].map(|units| (Gap::More(Amount::new(units)), false));
-        assert_eq!(status_after(&looks), GapStatus::New(1));
-    }
-
-    #[test]
     fn a_gap_that_the_server_explains_has_its_alert_once() {
         let looks = [(Gap::Less(Amount::new(1)), true); 4];
         assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
+        assert_eq!(status_after(&looks), GapStatus::Recorded);
+    }
+
+    #[test]
+    fn dust_does_not_reopen_an_explained_shortfall() {
+        let looks = [9, 9, 9, 8, 7].map(|units| (Gap::Less(Amount::new(units)), true));
         assert_eq!(status_after(&looks), GapStatus::Recorded);
     }
 

@@ -344,7 +344,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         asset: Network::LITECOIN_REGTEST.native_asset(),
         ledger: Amount::new(100_000_000),
         chain: Amount::new(25_000_000),
-        address: None,
+        largest: Vec::new(),
         block: BlockRef { height: 110, hash: "ef".repeat(32).into() },
     };
     let discrepancy = DiscrepancyId(uuid::Uuid::now_v7());

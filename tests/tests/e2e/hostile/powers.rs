@@ -313,8 +313,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 wallet: c.id,
                 asset: c.network.native_asset(),
                 ledger: Amount::new(1),
-                chain: Amount::new(2),
-                address: None,
+                chain: Amount::ZERO,
+                largest: Vec::new(),
                 block: BlockRef { height: 9, hash: "0".repeat(64).into() },
             };
             let discrepancy = DiscrepancyId(Uuid::now_v7());

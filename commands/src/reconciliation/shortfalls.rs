@@ -1,0 +1,67 @@
+//! Decides which of a scan's shortfalls count, by comparing it with the previous scan.
+
+use super::Balance;
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Amount, Asset, State, WalletId,
+    reconciliation::{DiscrepancyKind, ReconciledRecord},
+};
+use strongroom_rpc::{FundsLocation, ScanResult};
+
+/// The shortfalls of a network's previous scan.
+#[derive(Default)]
+pub(super) struct ShortfallHistory {
+    locations: BTreeSet<FundsLocation>,
+    /// The confirmed total of each wallet and asset. `None` before the first scan.
+    totals: Option<BTreeMap<ReconciledRecord, Amount>>,
+}
+
+impl ShortfallHistory {
+    /// Sums the shortfalls at locations that also had one in the previous scan. The amounts may
+    /// differ, because anyone can change them by sending one wei.
+    fn confirmed(&self, result: &ScanResult) -> Vec<DiscrepancyKind> {
+        result.discrepancies(|location| self.locations.contains(location))
+    }
+
+    /// Returns the confirmed shortfalls, except those that a user has explained and that haven't
+    /// grown. An explanation doesn't cover funds that came back and went missing again.
+    pub(super) fn unexplained(&self, state: &State, result: &ScanResult) -> Vec<DiscrepancyKind> {
+        let mut confirmed = self.confirmed(result);
+        confirmed.retain(|kind| {
+            let about = kind.about();
+            let previous = self.totals.as_ref().and_then(|totals| totals.get(&about)).copied();
+            kind.gap().shortfall()
+                > state.reconciliation.explained(&about).shortfall().min(previous)
+        });
+        confirmed
+    }
+
+    /// Returns each wallet's on-chain total and confirmed shortfall.
+    pub(super) fn balances(&self, result: &ScanResult) -> BTreeMap<(WalletId, Asset), Balance> {
+        let clean = |chain| Balance { chain, missing: Some(Amount::ZERO) };
+        let mut balances: BTreeMap<_, _> =
+            result.on_chain.iter().map(|(key, chain)| (*key, clean(*chain))).collect();
+        for (location, amount) in &result.shortfalls {
+            let balance = balances
+                .entry((location.wallet, location.asset))
+                .or_insert_with(|| clean(Amount::ZERO));
+            let confirmed = balance.missing.filter(|_| self.locations.contains(location));
+            balance.missing = confirmed.map(|missing| missing.saturating_add(*amount));
+        }
+        balances
+    }
+
+    /// Makes `result` the previous scan.
+    pub(super) fn update(&mut self, result: &ScanResult) {
+        // What the first scan finds is assumed to predate the server's start.
+        let counted = if self.totals.is_some() {
+            self.confirmed(result)
+        } else {
+            result.discrepancies(|_| true)
+        };
+        let totals =
+            counted.iter().filter_map(|kind| Some((kind.about(), kind.gap().shortfall()?)));
+        self.totals = Some(totals.collect());
+        self.locations = result.shortfalls.keys().cloned().collect();
+    }
+}

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::TxParams;
-use strongroom_domain::{Address, Network, deposit::BlockRef};
+use strongroom_domain::{Address, DepositId, Network, deposit::BlockRef};
 use strongroom_rpc::ChainNode;
 use tokio::time::Instant;
 
@@ -28,6 +28,8 @@ pub struct ChainNodes {
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
     /// The heights of blocks in which observers have found deposits that the log lacks.
     unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
+    /// Deposits that other jobs have recorded, until the job `blocks` takes them over.
+    unwatched: Mutex<BTreeMap<Network, Vec<DepositId>>>,
 }
 
 /// Ignored contracts that are remembered for each network. There is a limit because anyone can
@@ -148,6 +150,18 @@ impl ChainNodes {
     /// Returns the next block that must be read again.
     pub(crate) fn take_unread(&self, network: Network) -> Option<u64> {
         self.unread.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&network)?.pop_first()
+    }
+
+    /// Hands a deposit that wasn't found in a block to the job `blocks`, which credits it and
+    /// reverts it after a reorg.
+    pub fn watch_deposit(&self, network: Network, id: DepositId) {
+        let mut unwatched = self.unwatched.lock().unwrap_or_else(PoisonError::into_inner);
+        unwatched.entry(network).or_default().push(id);
+    }
+
+    pub(crate) fn take_unwatched(&self, network: Network) -> Vec<DepositId> {
+        let mut unwatched = self.unwatched.lock().unwrap_or_else(PoisonError::into_inner);
+        unwatched.remove(&network).unwrap_or_default()
     }
 
     fn tips(&self) -> MutexGuard<'_, BTreeMap<Network, SeenTip>> {

@@ -700,8 +700,11 @@ impl Deployment {
 
     /// Checks that the server finds no discrepancy between the log and a network's chain.
     pub fn agrees_with_its_chain(&mut self, network: Network) {
-        self.reconcile();
         let client = self.desk.security_officer();
+        let balance_deposits =
+            || client.get("/deposits?origin=balance").ok()["items"].as_array().map(Vec::len);
+        let credited_before = balance_deposits();
+        self.reconcile();
         let last = |status: &Value| {
             let mut comparisons = status["comparisons"].as_array()?.iter();
             let of_network =
@@ -710,7 +713,9 @@ impl Deployment {
         };
         // A discrepancy is recorded once two comparisons in a row have found it.
         let once = client.wait("/reconciliation", TIMEOUT, |status| last(status).is_some());
-        client.wait("/reconciliation", TIMEOUT, |status| last(status) != last(&once));
+        let status = client.wait("/reconciliation", TIMEOUT, |status| last(status) != last(&once));
+        assert_eq!(status["surpluses"], json!([]), "{network} has more than the log");
+        assert_eq!(balance_deposits(), credited_before, "{network} had more than the log");
         let discrepancies = client.get("/discrepancies").ok();
         assert_eq!(discrepancies["items"], json!([]), "the log and {network} differ");
     }

@@ -261,7 +261,16 @@ impl Application {
             let reason = presenter.view(&waiting.filter(|waiting| waiting.alert.is_some())?.reason);
             Some(views::UnreadBlocks { network: network.to_string(), reason })
         });
+        let surpluses = last_comparison.surpluses().into_iter().map(|surplus| views::Surplus {
+            wallet: surplus.location.wallet.to_string(),
+            asset: surplus.location.asset.to_string(),
+            address: surplus.location.address.to_string(),
+            utxo: surplus.location.utxo.as_ref().map(ToString::to_string),
+            amount: surplus.amount.units().to_string(),
+            reason: presenter.view(&surplus.reason),
+        });
         views::ReconciliationStatus {
+            surpluses: surpluses.collect(),
             comparisons: comparisons.collect(),
             ignored_tokens: ignored_tokens.collect(),
             observers: self.bus().read(observer_statuses),

@@ -477,6 +477,8 @@ views! {
     }
     /// How the server compares its records with the blockchains.
     ReconciliationStatus {
+        /// Funds at our addresses that the ledger lacks and that couldn't be credited, at most 1,000 per network.
+        surpluses: Vec<Surplus>,
         /// The networks that have a node, and the server's own projections.
         comparisons: Vec<Comparison>,
         /// Contracts that have paid our addresses in tokens that the policy doesn't admit, or in items in which
@@ -487,6 +489,21 @@ views! {
         observers: Vec<ObserverStatus>,
         /// The networks of which the server can't read some blocks, so that deposits can be missing.
         unread_blocks: Vec<UnreadBlocks>,
+    }
+    /// Funds at one of our addresses that belong to no account.
+    Surplus {
+        /// The wallet that owns the address.
+        wallet: String,
+        /// The asset held.
+        asset: String,
+        /// The address that holds the funds.
+        address: String,
+        /// The UTXO as `txid:vout`, on networks that have them.
+        utxo: Option<String>,
+        /// The amount in base units.
+        amount: String,
+        /// Why the funds weren't credited.
+        reason: Reason,
     }
     /// A service account with the role observer.
     ObserverStatus {

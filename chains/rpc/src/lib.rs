@@ -65,8 +65,8 @@ pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
 pub use cardano::CardanoNode;
 pub use compare::{
-    AddressSelection, COPY_BATCH, FundsLocation, SLICES, ScanBreadth, ScanResult, SliceRotation,
-    Surplus, WalletScan, is_worth_sweeping,
+    AddressSelection, COPY_BATCH, FundsLocation, PastBalance, SLICES, ScanBreadth, ScanResult,
+    SliceRotation, Surplus, WalletScan, is_worth_sweeping, past_balance,
 };
 pub use config::{NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
@@ -83,7 +83,11 @@ pub use starknet::StarknetNode;
 pub use tron::TronNode;
 
 use std::sync::Arc;
-use strongroom_domain::{Network, State};
+use strongroom_domain::{Amount, Network, State};
+
+/// The largest amount of an ERC-1155 item that one deposit can credit. Some collections allow
+/// unlimited minting, and a client total of 2^128 would make a proof of reserves impossible.
+pub const MAX_ITEM_UNITS: Amount = Amount::new(1 << 96);
 
 /// Read access to the state built from the event log: the custody server's own, or an observer's
 /// verified copy.

@@ -8,10 +8,8 @@
 //! the chain.
 //!
 //! This job doesn't see:
-//! - Ether that a contract pays internally, except in the block of a call of ours. Ether that comes by
-//!   self-destruct, or as a withdrawal of the beacon chain, and tokens that
-//!   arrived before a quorum admitted them. [Reconciliation](crate::reconciliation) finds them, and a quorum credits
-//!   them.
+//! - Funds that arrive without a transaction, log or trace that the node serves, and tokens that arrived before a
+//!   quorum admitted them. [Reconciliation](crate::reconciliation) finds them.
 //! - Tokens that no quorum has admitted, and items in which the client has no account. Anyone can
 //!   make some and send
 //!   them.
@@ -183,6 +181,14 @@ impl Reader<'_> {
             // New deposits don't wait for a rescan that can't start.
             if let Err(error) = self.start_requested_rescan(scratch).await {
                 tracing::warn!(network = %self.network, %error, "can't check for or start a rescan");
+            }
+        }
+        for id in nodes.take_unwatched(self.network) {
+            if let Some(height) =
+                bus.read(|state| Some(state.deposits.get(&id)?.seen()?.block.height))
+            {
+                scratch.recent.insert(height, id);
+                scratch.finished_tip = None;
             }
         }
         if let Some(height) = scratch.skipped.due(bus.now()) {

@@ -1,6 +1,8 @@
 //! Reasons about nodes, the deposit scan and reconciliation.
 
-use strongroom_domain::{Asset, Network, Reason, WalletId, policy::Label, reason::AssetAmount};
+use strongroom_domain::{
+    Address, Asset, Network, Reason, WalletId, policy::Label, reason::AssetAmount,
+};
 
 strongroom_domain::define_reasons! {
     node_not_configured(network: Network) =
@@ -36,6 +38,21 @@ strongroom_domain::define_reasons! {
     balance_discrepancy_open(wallet: WalletId, asset: Asset) =
         "the on-chain {asset} balance of wallet {wallet} is below the ledger's",
         next "Find the cause, then resolve the discrepancy";
+    surplus_uncredited(address: &Address, asset: Asset, cause: Reason) =
+        "{address} holds {asset} that can't be credited: {cause}",
+        next "`GET /api/v1/reconciliation` lists each surplus (docs/operate/reconciliation.md)";
+    surplus_utxo_unrecorded() =
+        "the deposit scan hasn't recorded this UTXO",
+        next "Rescan from its block. A payment to a change address also needs a gas station, and a \
+         node with a transaction index";
+    surplus_token_unsupported() =
+        "wallets can't hold this token or this amount of it, or its contract doesn't return all balances";
+    surplus_may_be_counted() =
+        "the funds may belong to a transfer whose outcome is unverified, or to a held deposit";
+    surplus_offsets_shortfall() =
+        "the funds may be those that are missing at another of our addresses";
+    surplus_check_failed() =
+        "the surplus couldn't be verified or recorded, so the next reconciliation tries again";
     counter_discrepancy_open(counter: &Label) =
         "the read model's counter {counter} differs from the log",
         next "Find the cause, then resolve the discrepancy";

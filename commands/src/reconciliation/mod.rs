@@ -16,10 +16,12 @@
 
 mod coverage;
 mod shortfalls;
+mod surpluses;
 #[cfg(test)]
 mod tests;
 
 pub use coverage::Coverage;
+pub use surpluses::UncreditedSurplus;
 
 use self::shortfalls::ShortfallHistory;
 use crate::{
@@ -35,8 +37,8 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Address, Amount, Asset, Command, DiscrepancyId, Network, Reason, State, Stream, Timestamp,
-    UserId, WalletId,
+    Address, Amount, Asset, Command, DepositId, DiscrepancyId, Network, Reason, State, Stream,
+    Timestamp, UserId, WalletId,
     account::AccountTotals,
     deposit::BlockRef,
     governance::Role,
@@ -97,6 +99,10 @@ pub struct Compared {
     pub balances: Arc<BTreeMap<(WalletId, Asset), Balance>>,
     /// Whether every funded address was read, as a proof of reserves requires.
     pub is_exhaustive: bool,
+    /// The surpluses that couldn't be credited, dust last.
+    pub surpluses: Arc<Vec<UncreditedSurplus>>,
+    /// The alert about a surplus worth sweeping that the previous comparison found too.
+    pub surplus_alert: Option<Reason>,
     /// `None` if the node has no money of ours.
     pub liquidity: Option<Liquidity>,
 }
@@ -133,6 +139,15 @@ impl LastComparison {
 
     pub fn get(&self, network: Network) -> Option<Compared> {
         self.lock().get(&Item::Chain(network)).cloned().flatten()
+    }
+
+    /// Returns the surpluses that the last comparisons couldn't credit.
+    pub fn surpluses(&self) -> Vec<UncreditedSurplus> {
+        self.lock()
+            .values()
+            .flatten()
+            .flat_map(|compared| compared.surpluses.iter().cloned())
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Item, Option<Compared>>> {
@@ -181,6 +196,8 @@ pub struct ReconciliationScratch {
     slices: SliceRotation,
     /// The addresses that the next scan reads in any case.
     recheck: BTreeSet<Address>,
+    /// Since when each balance deposit has lacked attestations.
+    unattested: BTreeMap<DepositId, Timestamp>,
     scan: Option<WalletScan>,
     /// Whether `scan` reads every funded address.
     is_exhaustive: bool,
@@ -309,15 +326,21 @@ impl Reconciliation {
         Ok(node.liquidity().await?)
     }
 
-    /// Adds an alert if our own node lacked capacity at the last comparison.
+    /// Adds an alert if, at the last comparison, our own node lacked capacity or a surplus persisted.
     fn with_alert(&self, item: &Item, wait: StateReason) -> StateReason {
         let Item::Chain(network) = item else { return wait };
-        let liquidity = self.last.get(*network).and_then(|compared| compared.liquidity);
-        let Some(reason) = liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity))
-        else {
+        let Some(compared) = self.last.get(*network) else { return wait };
+        // These alerts must not take the place of the one about a stalled comparison.
+        if self.bus.now() > after(compared.next_due, STALLED_AFTER) {
             return wait;
-        };
-        StateReason { reason, ..wait }.alert(Role::Initiator)
+        }
+        let liquidity =
+            compared.liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity));
+        match (liquidity, compared.surplus_alert) {
+            (Some(reason), _) => StateReason { reason, ..wait }.alert(Role::Initiator),
+            (None, Some(reason)) => StateReason { reason, ..wait }.alert(Role::Officer),
+            (None, None) => wait,
+        }
     }
 
     /// Starts a scan of the wallets' addresses, or waits for it for some seconds. Compares its result with the log.
@@ -339,6 +362,7 @@ impl Reconciliation {
                 node.tip().await?;
                 return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
             }
+            scratch.recheck.extend(self.revert_stale(network, &mut scratch.unattested).await?);
             let for_reserves = self.bus.read(|state| has_uncounted_reserves(state, network));
             let breadth = scratch.slices.breadth(self.bus.now(), for_reserves);
             scratch.is_exhaustive =
@@ -373,13 +397,14 @@ impl Reconciliation {
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
         let result = scan.compare(&self.bus, on_chain_balances).await?;
-        let compared = self.conclude(&result, scratch).await?;
+        let compared = self.conclude(network, &result, scratch).await?;
         Ok(Comparison::Complete(Box::new(compared), next_reason(&result, is_look_up)))
     }
 
     /// Records a scan's confirmed shortfalls, and then credits its surpluses.
     async fn conclude(
         &self,
+        network: Network,
         result: &ScanResult,
         scratch: &mut ReconciliationScratch,
     ) -> Result<Compared, StepError> {
@@ -390,10 +415,22 @@ impl Reconciliation {
         scratch.shortfalls.update(result);
         scratch.slices.advance();
         scratch.recheck = self.bus.read(|state| result.addresses_to_recheck(state));
+        let surpluses = self.credit_surpluses(network, result).await;
+        scratch.recheck.extend(surpluses.iter().map(|surplus| surplus.location.address.clone()));
+        let earlier = self.last.get(network).unwrap_or_default().surpluses;
+        let persistent = surpluses.iter().find(|surplus| {
+            surplus.is_worth_sweeping
+                && earlier.iter().any(|other| other.location == surplus.location)
+        });
+        let surplus_alert = persistent.map(|UncreditedSurplus { location, reason, .. }| {
+            reasons::surplus_uncredited(&location.address, location.asset, reason.clone())
+        });
         Ok(Compared {
             block: Some(result.block.clone()),
             balances,
             is_exhaustive: scratch.is_exhaustive,
+            surpluses: Arc::new(surpluses),
+            surplus_alert,
             ..Compared::default()
         })
     }

@@ -6,7 +6,8 @@ use strongroom_domain::{
     reconciliation::{DiscrepancyResolved, ReconciliationEvent},
     wallet::{AddressDerived, Created, Tier, WalletEvent},
 };
-use strongroom_rpc::FundsLocation;
+use strongroom_domain_testkit::{TestLedger, commands::eth_address, names::ETH_WALLET};
+use strongroom_rpc::{FundsLocation, Surplus};
 
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 const WALLET: WalletId = WalletId(Uuid::from_u128(1));
@@ -137,4 +138,20 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
         Coverage::new(&state, &LastComparison::new(&ChainNodes::new()), at),
         Coverage { compared_at: None, ..unverified }
     );
+}
+
+/// After a rollback, the ledger may still count swept funds at their deposit address.
+#[test]
+fn a_surplus_at_the_omnibus_address_is_credited_only_beyond_all_shortfalls() {
+    let state = TestLedger::with_wallets().state;
+    let omnibus =
+        FundsLocation { wallet: ETH_WALLET, asset: ETH, address: eth_address(), utxo: None };
+    let surplus = Surplus { amount: Amount::new(50), balance: Amount::new(50) };
+    let credited = |missing| {
+        let found = scan(&[("a", missing)]);
+        surpluses::balance_deposit(&state, &omnibus, surplus, &found, &found)
+            .map(|seen| seen.amount)
+    };
+    assert_eq!(credited(30), Ok(Amount::new(20)));
+    assert_eq!(credited(51), Err(reasons::surplus_offsets_shortfall()));
 }

@@ -226,6 +226,11 @@ pub(super) fn everything_else(
     if looks.len() < 3 {
         broken.push(format!("no reconciliation: {}", client.get("/reconciliation").body));
     }
+    let credited = client.get("/deposits?origin=balance").ok();
+    let status = client.get("/reconciliation").ok();
+    if credited["items"][0].is_object() || status["surpluses"][0].is_object() {
+        broken.push(format!("the chain has more than the ledger: {credited} {status}"));
+    }
     let discrepancies = client.get("/discrepancies").ok();
     if discrepancies["items"].as_array().is_none_or(|items| !items.is_empty()) {
         broken.push(format!("ledger and chain differ: {discrepancies}"));

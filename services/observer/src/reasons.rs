@@ -30,6 +30,8 @@ strongroom_domain::define_reasons! {
     deposit_contradicted(amount: AssetAmount, address: &Address, height: u64, cause: Reason) =
         "the log records a deposit of {amount} to {address} in block {height}, but {cause}";
     block_unconfirmed(required: u32) = "that block has fewer than {required} confirmations";
+    reported_balance_differs(actual: AssetAmount, reported: AssetAmount) =
+        "the address held {actual} after that block, not {reported}";
     block_hash_differs() = "the chain's block at that height has a different hash";
     deposit_not_in_block() = "that block doesn't contain it";
     deposit_source_unrecorded() =
@@ -52,6 +54,10 @@ strongroom_domain::define_reasons! {
     // State reasons.
     awaiting_next_block() = "waiting for the next block";
     awaiting_balance_comparison() = "waiting for the next balance comparison";
+    past_balance_unverifiable(height: u64) =
+        "the node can't establish the address's balance after block {height}",
+        next "Wait for the server to report a newer balance, or have compliance officers propose \
+              `confirm_on_chain`";
     awaiting_deposit_credit() = "waiting for the deposit to be credited";
     awaiting_transfer_entry() = "waiting for the transfer's next log entry";
     awaiting_transfer_outcome() = "waiting for the transfer's outcome on chain";

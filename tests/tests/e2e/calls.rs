@@ -404,7 +404,7 @@ fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
 }
 
 #[test]
-fn a_quorum_credits_what_a_contract_did_not_take() {
+fn what_a_contract_did_not_take_returns_as_a_balance_deposit() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let contracts = Contracts::deploy(&strongroom);
     contracts.node.behave(&contracts.addresses["vault"], Mode::TakesHalf);
@@ -422,17 +422,8 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
 
     contracts.node.mine(FINALIZED_DEPTH);
     contracts.desk.wait_for(&call, &["confirmed"]);
-    contracts.await_available(&contracts.fund, "usdc", 800 * DOLLAR);
     strongroom.reconcile();
-    let page = contracts
-        .desk
-        .security_officer()
-        .wait("/discrepancies", TIMEOUT, |page| page["items"][0].is_object());
-    let discrepancy = text(&page["items"][0], "discrepancy");
-    let credit = json!({ "discrepancy": discrepancy, "amount": (50 * DOLLAR).to_string() });
-    let proposal = json!({ "subject": { "credit_discrepancy": credit } });
-    let response = contracts.desk.security_officer().post("/proposals", &proposal).ok();
-    contracts.desk.approve(&text(&response, "proposal"));
+    contracts.await_available(&contracts.fund, "usdc", 850 * DOLLAR);
     contracts.assert_reconciled();
     strongroom.stop();
     strongroom.audit();

@@ -192,3 +192,11 @@ fn one_transaction_pays_100_clients_with_amsterdams_logs() {
     pay_clients(&strongroom, &house, 100, AMSTERDAM_BATCH_GAS, "payment");
     strongroom.audit_and_stop();
 }
+
+#[test]
+#[ignore = "slow: signs 100 sweeps"]
+fn one_transaction_pays_100_clients_without_logs_or_traces() {
+    let (mut strongroom, house) = start(Anvil::start(), false);
+    pay_clients(&strongroom, &house, 100, BATCH_GAS, "balance");
+    strongroom.audit_and_stop();
+}

@@ -1,4 +1,4 @@
-//! Withdrawals with a time lock, stopped and frozen withdrawals, and discrepancies that
+//! Withdrawals with a time lock, stopped and frozen withdrawals, and surpluses that
 //! reconciliation finds. Uses real processes and nodes.
 
 use serde_json::{Value, json};
@@ -63,62 +63,51 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
     let officer = strongroom.desk.security_officer();
-    // A third party's payment to the wallet's change address, which is no deposit.
+    // A third party's payment to the wallet's change address, which is no deposit without a gas station.
     let first = strongroom.desk.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &first);
     let path = format!("/wallets/{}", payment.custody.wallet);
     let wallet = strongroom.desk.initiator().get(&path).ok();
     let addresses = wallet["addresses"].as_array().unwrap();
     let change = addresses.iter().find(|address| address["account"].is_null()).unwrap();
-    let auditor = strongroom.desk.institution.auditor.id.clone();
-    strongroom.server.stop();
-    strongroom.server.reconcile(&auditor);
-    strongroom.server.start();
+    strongroom.reconcile();
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 4_321);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
-    let discrepancies = officer.wait("/discrepancies", TIMEOUT, has_items);
-    let discrepancy = &discrepancies["items"][0];
-    assert_eq!(discrepancy["owner"], auditor.as_str(), "{discrepancy}");
-    let what = &discrepancy["kind"]["balance"];
-    let units = |name: &str| text(what, name).parse::<u128>().unwrap();
-    assert_eq!(units("chain") - units("ledger"), 4_321, "{discrepancy}");
-    // Reconciliation reports the discrepancy once, and a user explains it.
-    let path = format!("/discrepancies/{}/resolve", text(discrepancy, "discrepancy"));
-    officer.post(&path, &json!({ "reason": "a stray payment: swept next week" })).ok();
-    let after = officer.get("/discrepancies").ok();
-    assert_eq!(after["items"].as_array().unwrap().len(), 1, "{after}");
+    let status =
+        officer.wait("/reconciliation", TIMEOUT, |status| status["surpluses"][0].is_object());
+    let surplus = &status["surpluses"][0];
+    assert_eq!((&surplus["amount"], &surplus["address"]), (&json!("4321"), &change["address"]));
+    // Only a surplus that is more than dust raises an alert.
+    strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 5_000_000);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    strongroom.desk.await_alert("surplus_uncredited");
+    assert_eq!(officer.get("/discrepancies").ok()["items"], json!([]));
     strongroom.audit_and_stop();
 }
 
+/// Like a beacon chain withdrawal, the first change of the balance has no transaction.
 #[test]
-fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
+fn a_surplus_is_credited_and_a_shortfall_is_recorded() {
     const ETHER: Network = Network::ETHEREUM_DEV;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let custody = strongroom.desk.custody(ETHER);
     let (paid, _, _) = amounts(ETHER);
     strongroom.deposit(&custody, paid);
     strongroom.reconcile();
-    strongroom.networks.ethereum.pay_from_contract(&custody.address, paid);
+    strongroom.networks.ethereum.set_balance(&custody.address, 2 * paid);
     strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
-    let officer = strongroom.desk.security_officer();
-    let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
-    let discrepancies = officer.wait("/discrepancies", TIMEOUT, has_items);
-    let discrepancy = text(&discrepancies["items"][0], "discrepancy");
-    let more = json!({ "discrepancy": discrepancy, "amount": (paid + 1).to_string() });
-    let more = officer.post("/proposals", &json!({ "subject": { "credit_discrepancy": more } }));
-    assert_eq!(more.refused(), "discrepancy_state");
-    let credit = json!({ "discrepancy": discrepancy, "amount": paid.to_string() });
-    let credit = json!({ "subject": { "credit_discrepancy": credit } });
-    let response = officer.post("/proposals", &credit).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
     strongroom.desk.await_available(&custody.account, 2 * paid);
+    let officer = strongroom.desk.security_officer();
     let deposits = officer.get("/deposits").ok();
-    assert_eq!(deposits["items"][1]["origin"], "discrepancy", "{deposits}");
-    assert_eq!(deposits["items"][1]["state"], "credited", "{deposits}");
-    // The discrepancy is closed, and no other is found.
-    let after = officer.get("/discrepancies").ok();
-    assert_eq!(after["items"].as_array().unwrap().len(), 1, "{after}");
-    assert_eq!(after["items"][0]["proposal"], response["proposal"], "{after}");
+    assert_eq!(deposits["items"][1]["origin"], "balance", "{deposits}");
+
+    strongroom.networks.ethereum.set_balance(&custody.address, paid);
+    strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
+    let page = officer.wait("/discrepancies", TIMEOUT, |page: &Value| page["items"][0].is_object());
+    let discrepancy = &page["items"][0];
+    let named = json!([{ "address": custody.address, "amount": paid.to_string() }]);
+    assert_eq!(discrepancy["kind"]["balance"]["largest"], named);
+    let path = format!("/discrepancies/{}/resolve", text(discrepancy, "discrepancy"));
+    officer.post(&path, &json!({ "reason": "a test of the alert" })).ok();
     strongroom.audit_and_stop();
 }

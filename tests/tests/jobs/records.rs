@@ -20,12 +20,17 @@ use strongroom_commands::reconciliation::{
 };
 use strongroom_commands::worker::Worker;
 use strongroom_commands::{Bus, PortError, reasons};
-use strongroom_commands_testkit::{BusExt as _, participants};
+use strongroom_commands_testkit::{
+    BusExt as _, participants, simulated_signers, withdrawal_policy,
+};
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
+use strongroom_domain::policy::Cleared;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
+use strongroom_domain::screening::ScreeningCheck;
 use strongroom_domain::{Amount, Bytes, Network, RecordedEntry, State, UserId, approval_message};
+use strongroom_domain_testkit::genesis::rule;
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
@@ -465,7 +470,7 @@ fn a_shortfall_is_recorded_although_its_amount_changes() {
 }
 
 #[test]
-fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
+fn a_surplus_is_recorded_once_and_a_departed_owner_hides_no_theft() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
@@ -477,9 +482,40 @@ fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
         let (worker, _) = compare_on(ETHEREUM, stranger, &log, &bus, &node);
         let handle = worker.handle();
         let is_open = |gap| open_gaps(&bus).contains(&gap);
-        super::until(&"the surplus", &handle, || is_open(Gap::More(Amount::new(1)))).await;
+        let pending = |state: &State| -> Vec<_> {
+            state.uncredited_deposits().map(|(.., seen)| seen.amount.units()).collect()
+        };
+        super::until(&"the surplus", &handle, || !bus.read(pending).is_empty()).await;
+        let later = clock().plus_seconds(20);
+        super::until(&"more comparisons", &handle, || clock() > later).await;
+        assert_eq!((bus.read(pending), open_gaps(&bus)), (vec![1], Vec::new()));
         wei.store(0, Ordering::Relaxed);
-        super::until(&"the theft", &handle, || is_open(Gap::Less(Amount::new(50_000_000)))).await;
+        super::until(&"the theft", &handle, || is_open(Gap::Less(Amount::new(50_000_001)))).await;
+    });
+}
+
+/// By then, observers' nodes have probably pruned the state of its block.
+#[test]
+fn a_balance_deposit_without_attestations_is_renewed() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+        let mut policy = withdrawal_policy(&[ETHEREUM]);
+        policy.rules.push(rule(
+            "observed",
+            Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 },
+        ));
+        policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+        bus.initialize_with(simulated_signers(), policy).await;
+        bus.funded_wallet(ETHEREUM, &[]).await;
+        let node = node_with_balance(&log, || 700).await;
+        let (worker, _) = compare_on(ETHEREUM, INITIATOR, &log, &bus, &node);
+        for renewals in [0, 1] {
+            let later = clock().plus_seconds(60);
+            super::until(&"some comparisons", &worker.handle(), || clock() > later).await;
+            log.assert_counts(&[("deposit.seen", 1), ("deposit.seen_again", renewals)]).await;
+            super::advance(Duration::from_hours(6)).await;
+        }
     });
 }
 

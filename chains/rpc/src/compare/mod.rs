@@ -11,11 +11,13 @@
 //! *item* is one token ID of an ERC-721 or ERC-1155 collection.
 
 mod accounts;
+mod past;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod utxos;
 
+pub use past::{PastBalance, past_balance};
 pub use selection::{AddressSelection, SLICES, ScanBreadth, SliceRotation, is_worth_sweeping};
 
 use self::{accounts::RecordedBalances, utxos::RecordedUtxos};

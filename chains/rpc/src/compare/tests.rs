@@ -479,6 +479,22 @@ async fn a_routine_scan_reads_the_active_addresses_and_one_slice_of_the_rest() {
     assert!((1..=10_000).all(|index| for_reserves.contains(&address(index))));
 }
 
+#[tokio::test]
+async fn a_past_balance_excludes_every_later_payment() {
+    let other_hash = BlockRef { height: 9, ..block(8) };
+    for (block, trace_gap, expected) in [
+        (block(9), None, PastBalance::Exactly(Amount::new(900))),
+        (block(6), None, PastBalance::AtLeast(Amount::new(870))),
+        (block(6), Some(TraceGap::Disabled), PastBalance::Unknown),
+        (block(10), None, PastBalance::Unknown),
+        (other_hash, None, PastBalance::Unknown),
+    ] {
+        let node = StubNode { trace_gap, ..node(&[ether(0, 900)]) };
+        let deposit = DepositSeen { block, ..seen(ETH).1 };
+        assert_eq!(past_balance(&node, &Tokens::default(), &deposit).await, Ok(expected));
+    }
+}
+
 /// A scan looks for an item at the address where the log records it, and at every address of a
 /// client who has an account for it. The wallet's four addresses span several copy batches.
 #[tokio::test]

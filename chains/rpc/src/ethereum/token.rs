@@ -30,9 +30,6 @@ const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
 const SINGLE: B256 = IERC1155::TransferSingle::SIGNATURE_HASH;
 const BATCH: B256 = IERC1155::TransferBatch::SIGNATURE_HASH;
 
-/// The largest amount of an ERC-1155 item that one deposit can credit. Some collections allow
-/// unlimited minting, and a client total of 2^128 would make a proof of reserves impossible.
-const MAX_UNITS: Amount = Amount::new(1 << 96);
 /// The ERC-20 interfaces of Polygon's and Celo's native assets. Reconciliation would credit every
 /// deposit once as each asset.
 const NATIVE_INTERFACES: [&str; 2] =
@@ -182,7 +179,8 @@ pub(super) fn add_tokens(
         let locator = format!("{transaction}#{number}");
         let is_batch = movements.len() > 1;
         for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
-            let is_flood = matches!(moved, MovedToken::Erc1155(_)) && amount > MAX_UNITS;
+            let is_flood =
+                matches!(moved, MovedToken::Erc1155(_)) && amount > crate::MAX_ITEM_UNITS;
             // An attacker can make a contract log zero-value transfers.
             if amount.is_zero() || is_flood || !(payments.is_ours)(&to) {
                 continue;

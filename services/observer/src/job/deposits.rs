@@ -128,7 +128,14 @@ impl Observer {
             return Ok(Next::Done);
         };
         if scratch.confirmed_content != Some(deposit.content) {
-            if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
+            if let DepositOrigin::Balance(reported) = deposit.seen.origin {
+                let ConfirmedDeposit { seen, confirmations, .. } = &deposit;
+                if let Some(wait) =
+                    self.verify_balance(chain, seen, reported, *confirmations, scratch).await?
+                {
+                    return Ok(wait);
+                }
+            } else if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
                 let DepositSeen { amount, asset, address, block, .. } = &deposit.seen;
                 let amount = asset.amount(*amount);
                 let reason =

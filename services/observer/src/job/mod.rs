@@ -6,11 +6,13 @@
 //! |---|---|---|
 //! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
+//! | a balance deposit | the reported balance with the chain's | `balance_deposits.rs` |
 //! | a transfer | a confirmed payment with its block, or whether any attempt can still pay | `transfers.rs` |
-//! | balances | wallets with their chain, also for discrepancies and proofs of reserves | `balances.rs` |
+//! | balances | wallets with their chain, also for proofs of reserves | `balances.rs` |
 //!
 //! It stores nothing but its copy of the log. After a start it begins at the present block, and looks up what waits.
 
+mod balance_deposits;
 mod balances;
 mod chain;
 mod deposits;

@@ -25,6 +25,9 @@ use tokio::time::Instant;
 /// A transaction that waits for this many blocks is replaced, even before [`super::TransferSettings::stuck_after`] is over.
 const STUCK_AFTER_BLOCKS: u64 = 3;
 
+/// For each so many blocks that a transaction has waited, one more block passes between two lookups.
+const BLOCKS_PER_BACKOFF: u64 = 20;
+
 /// How many transactions are looked up at the same time at a network's node.
 pub(super) const MAX_LOOKUPS: usize = 16;
 
@@ -101,6 +104,13 @@ impl Watching {
         let last = self.last_rejection.as_ref().filter(|last| last.is_repeated);
         let last = last.filter(|last| last.attempt == attempt && attempts.returns.is_none());
         last.map(|last| last.rejection.clone())
+    }
+
+    /// Whether too few blocks have passed since the lookup at `seen_at` for another. On a fast chain,
+    /// a fee spike would otherwise cost a request per second for each waiting transaction.
+    fn backs_off(&self, seen_at: u64, tip: u64) -> bool {
+        let start = self.wait_start.as_ref().map_or(seen_at, |wait_start| wait_start.height);
+        tip.saturating_sub(seen_at) < seen_at.saturating_sub(start) / BLOCKS_PER_BACKOFF
     }
 
     pub(super) fn not_found(&mut self, attempt: u32, tip: u64) {
@@ -218,9 +228,11 @@ impl Transfers {
         if tip.height < watching.next_look_height {
             return Ok(OnChain::Over(self.in_block(watching.confirmed_height)));
         }
-        // There is no new block, so the node would probably say the same again.
+        // Development chains mine on demand, so the next block may never come.
+        let is_public_chain = network.has_public_chain();
         if let Some((seen_at, time)) = &watching.in_mempool
-            && *seen_at == tip
+            && (*seen_at == tip
+                || (is_public_chain && watching.backs_off(seen_at.height, tip.height)))
             && time.elapsed() < self.settings.look_every
         {
             return Ok(OnChain::InMempool { tip: tip.height });
@@ -551,6 +563,15 @@ mod tests {
         assert!(watching.last_rejection.is_some());
         watching.submitted(tip);
         assert!(watching.last_rejection.is_none());
+    }
+
+    #[test]
+    fn lookups_become_rarer_while_a_transaction_waits() {
+        let wait_start = Some(WaitStart { attempts: 1, time: Instant::now(), height: 100 });
+        let watching = Watching { wait_start, ..Watching::default() };
+        assert!(!watching.backs_off(139, 140));
+        assert!(watching.backs_off(1_100, 1_149));
+        assert!(!watching.backs_off(1_100, 1_150));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use super::{Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
     Digest, Network, Reason, State, Timestamp, TransferId, Txid,
@@ -28,8 +29,8 @@ pub(super) struct TransferScratch {
     is_payment_on_chain: bool,
     /// The height up to which the chain has no transaction that would end the transfer.
     absent_until: Option<u64>,
-    /// The content, the number of transactions and the tip at the last search.
-    last_look: Option<(Digest, usize, u64)>,
+    /// The content and the number of transactions at the last search, and the tips at which another is pointless.
+    last_look: Option<(Digest, usize, Range<u64>)>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -201,19 +202,29 @@ async fn is_excluded(
     }
     // A search without an index is expensive, and finds nothing new without a new block.
     let tip = chain.tip_height().await?;
-    if scratch.last_look == Some((transfer.content, transfer.unpaying_transactions.len(), tip)) {
+    let count = transfer.unpaying_transactions.len();
+    if let Some((content, searched, tips)) = &scratch.last_look
+        && (*content, *searched) == (transfer.content, count)
+        && tips.contains(&tip)
+    {
         return Ok(false);
     }
     let since = scratch.absent_until.unwrap_or(tip.saturating_sub(SEARCH_DEPTH));
     let mut confirmations = None;
+    let mut next_look = tip.saturating_add(1);
     for (transaction, purpose) in &transfer.unpaying_transactions {
-        if let TransactionStatus::InBlock(block) = chain.node.status(transaction, since).await?
-            && excludes(transfer.has_nonce, *purpose, block.succeeded)
-        {
+        let TransactionStatus::InBlock(block) = chain.node.status(transaction, since).await? else {
+            continue;
+        };
+        // Nothing can be attested before this block is finalized, which can take thousands more.
+        let finalized_at =
+            block.at.height.saturating_add(transfer.finalized_after).saturating_sub(1);
+        next_look = next_look.max(finalized_at);
+        if excludes(transfer.has_nonce, *purpose, block.succeeded) {
             confirmations = Some(block.confirmations);
         }
     }
-    scratch.last_look = Some((transfer.content, transfer.unpaying_transactions.len(), tip));
+    scratch.last_look = Some((transfer.content, count, tip..next_look));
     if confirmations.is_none() {
         scratch.absent_until = Some(tip);
     }

@@ -9,13 +9,13 @@ use std::{
 };
 use strongroom_chains::TxParams;
 use strongroom_domain::{Address, DepositId, Network, deposit::BlockRef};
-use strongroom_rpc::ChainNode;
+use strongroom_rpc::{ChainNode, NodePool};
 use tokio::time::Instant;
 
-/// One node for each network. All jobs share them.
+/// The nodes of each network. All jobs share them.
 #[derive(Default)]
 pub struct ChainNodes {
-    nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
+    nodes: BTreeMap<Network, Arc<NodePool>>,
     /// How long a node's fee estimate is reused.
     pub fees_for: Duration,
     /// How long approved transfers wait for others with which they can share a transaction. Networks that aren't here
@@ -54,20 +54,32 @@ impl ChainNodes {
         Self { fees_for: Duration::from_secs(10), ..Self::default() }
     }
 
-    /// Replaces the network's node if there is one.
+    /// Sets the network's only node, without an alert for a stalled tip.
     pub fn add(&mut self, network: Network, node: Arc<dyn ChainNode>) {
-        self.nodes.insert(network, node);
+        self.add_pool(network, Arc::new(NodePool::new(node, Vec::new(), None)));
+    }
+
+    /// Sets the network's nodes.
+    pub fn add_pool(&mut self, network: Network, pool: Arc<NodePool>) {
+        self.nodes.insert(network, pool);
         self.tx_params.insert(network, tokio::sync::Mutex::default());
     }
 
+    /// Returns the network's active node. It can change at any time, so call this only once for
+    /// requests whose responses are combined into one conclusion.
     pub fn node(&self, network: Network) -> Option<&Arc<dyn ChainNode>> {
-        self.nodes.get(&network)
+        self.pool(network).map(NodePool::active)
+    }
+
+    /// Returns all of the network's nodes. Only the job `blocks` polls them and fails over.
+    pub fn pool(&self, network: Network) -> Option<&NodePool> {
+        self.nodes.get(&network).map(Arc::as_ref)
     }
 
     /// Returns what transactions cost now. Reuses the node's response for a while, because many jobs ask at
     /// once.
     pub(crate) async fn tx_params(&self, network: Network) -> Result<TxParams, StepError> {
-        let node = self.nodes.get(&network).zip(self.tx_params.get(&network));
+        let node = self.node(network).zip(self.tx_params.get(&network));
         let (node, last) = node.ok_or_else(|| no_node(network))?;
         let mut last = last.lock().await;
         if let Some((fetched_at, tx_params)) = &*last

@@ -73,6 +73,11 @@ impl AddressIndex {
         node.block(height, &tokens, &mut is_ours).await
     }
 
+    /// Returns whether the address is indexed.
+    pub fn contains(&self, address: &Address) -> bool {
+        self.owners.contains_key(address)
+    }
+
     /// Converts an incoming payment into the deposit that the event log should record for it.
     /// Returns `None` if no account owns the address, or if the payment may be our own change.
     pub fn deposit(

@@ -9,13 +9,17 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use rustls::ClientConfig;
 use serde::Deserialize;
 use strongroom_domain::{Network, governance::TlsPublicKey};
 
-use crate::{ChainNode, ConnectError, Credentials, Endpoint, EndpointError, connect};
+use crate::{
+    ChainNode, ConnectError, Credentials, Endpoint, EndpointError, NodePool, connect,
+    pool::default_stall_after,
+};
 
 /// The connection and scanning settings for one network's node.
 #[derive(Clone, Debug, Deserialize)]
@@ -35,6 +39,13 @@ pub struct NodeConfig {
     pub user: Option<String>,
     /// The path of a file whose first line is the password for `user`.
     pub password_file: Option<PathBuf>,
+    /// The nodes to fail over to, in order. They inherit no credentials, which would reveal one
+    /// provider's API key to another.
+    #[serde(default)]
+    pub fallbacks: Vec<NodeAccess>,
+    /// After how many seconds without a new block the tip counts as stalled. Defaults to 20 block
+    /// times, and at least 2 minutes. 0 disables the alert.
+    pub stall_after_s: Option<u64>,
     /// The height at which deposit scanning starts. It must not exceed the tip at the time the
     /// network's first wallet is created. Defaults to 0, which is slow.
     #[serde(default)]
@@ -46,6 +57,20 @@ pub struct NodeConfig {
     /// asset that contracts send. Without them, such payments are credited later, as balance
     /// deposits. Defaults to `true`.
     pub traces: Option<bool>,
+}
+
+/// One node's URL and credentials.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeAccess {
+    /// See [`NodeConfig::url`].
+    pub url: String,
+    /// See [`NodeConfig::cookie_file`].
+    pub cookie_file: Option<PathBuf>,
+    /// See [`NodeConfig::user`].
+    pub user: Option<String>,
+    /// See [`NodeConfig::password_file`].
+    pub password_file: Option<PathBuf>,
 }
 
 /// An invalid `[[nodes]]` entry.
@@ -81,6 +106,9 @@ pub enum NodeConfigErrorKind {
     /// The entry has a `gate_key`, but the caller lacks the server's TLS key.
     #[error("this process can't use a gate_key: only the custody server connects to a gate")]
     GateUnsupported,
+    /// The network's node holds our funds, so no other can stand in for it.
+    #[error("this network can't have fallbacks, because only one node holds its funds")]
+    FallbackUnsupported,
     /// The TLS configuration for the gate could not be built.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
@@ -88,7 +116,7 @@ pub enum NodeConfigErrorKind {
     #[error(transparent)]
     Connect(Box<ConnectError>),
     /// An earlier entry has the same network.
-    #[error("it is configured twice: configure one node for each network")]
+    #[error("it is configured twice: list further nodes under `fallbacks`")]
     Duplicate,
 }
 
@@ -96,12 +124,24 @@ impl NodeConfig {
     /// Resolves the relative paths of the credential files against `base`.
     pub fn below(&mut self, base: &Path) {
         let paths = [&mut self.cookie_file, &mut self.password_file];
-        for path in paths.into_iter().flatten() {
+        let fallbacks = self.fallbacks.iter_mut();
+        let fallbacks = fallbacks.flat_map(|node| [&mut node.cookie_file, &mut node.password_file]);
+        for path in paths.into_iter().chain(fallbacks).flatten() {
             *path = base.join(&*path);
         }
     }
 
-    /// Creates a client for each entry, without connecting. `pin` builds the TLS configuration that
+    /// Returns the primary node, followed by the fallbacks.
+    pub fn all_nodes(&self) -> Vec<NodeAccess> {
+        [self.primary()].into_iter().chain(self.fallbacks.clone()).collect()
+    }
+
+    fn primary(&self) -> NodeAccess {
+        let Self { url, cookie_file, user, password_file, .. } = self.clone();
+        NodeAccess { url, cookie_file, user, password_file }
+    }
+
+    /// Creates the clients of each entry, without connecting. `pin` builds the TLS configuration that
     /// pins a `gate_key`.
     ///
     /// # Errors
@@ -111,30 +151,52 @@ impl NodeConfig {
     pub fn clients(
         configured: &[Self],
         pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, NodeConfigErrorKind>,
-    ) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>, NodeConfigError> {
+    ) -> Result<BTreeMap<Network, Arc<NodePool>>, NodeConfigError> {
         let mut clients = BTreeMap::new();
         for node in configured {
             let network = node.network;
             let refuse = |kind: NodeConfigErrorKind| NodeConfigError { network, kind };
-            let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
-            let mut endpoint = endpoint.map_err(|error| refuse(error.into()))?;
-            if let Some(gate_key) = node.gate_key {
-                // Without TLS the key would never be verified, and an attacker could impersonate
-                // the gate.
-                if !node.url.starts_with("https://") {
-                    return Err(refuse(NodeConfigErrorKind::GateWithoutTls));
-                }
-                endpoint = endpoint.with_tls(pin(gate_key).map_err(refuse)?);
+            if network.has_own_node() && !node.fallbacks.is_empty() {
+                return Err(refuse(NodeConfigErrorKind::FallbackUnsupported));
             }
-            let client = connect(network, endpoint.with_traces(node.traces.unwrap_or(true)))
-                .map_err(|error| refuse(NodeConfigErrorKind::Connect(Box::new(error))))?;
-            if clients.insert(network, client).is_some() {
+            let client = |access: &NodeAccess| node.client(access, &pin).map_err(refuse);
+            let fallbacks = node.fallbacks.iter().map(client).collect::<Result<_, _>>()?;
+            let pool = NodePool::new(client(&node.primary())?, fallbacks, node.stall_after());
+            if clients.insert(network, Arc::new(pool)).is_some() {
                 return Err(refuse(NodeConfigErrorKind::Duplicate));
             }
         }
         Ok(clients)
     }
 
+    fn client(
+        &self,
+        access: &NodeAccess,
+        pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, NodeConfigErrorKind>,
+    ) -> Result<Arc<dyn ChainNode>, NodeConfigErrorKind> {
+        let mut endpoint = Endpoint::new(&access.url, access.credentials()?)?;
+        if let Some(gate_key) = self.gate_key {
+            // Without TLS the key would never be verified, and an attacker could impersonate the
+            // gate.
+            if !access.url.starts_with("https://") {
+                return Err(NodeConfigErrorKind::GateWithoutTls);
+            }
+            endpoint = endpoint.with_tls(pin(gate_key)?);
+        }
+        connect(self.network, endpoint.with_traces(self.traces.unwrap_or(true)))
+            .map_err(|error| NodeConfigErrorKind::Connect(Box::new(error)))
+    }
+
+    fn stall_after(&self) -> Option<Duration> {
+        match self.stall_after_s {
+            None => default_stall_after(self.network),
+            Some(0) => None,
+            Some(seconds) => Some(Duration::from_secs(seconds)),
+        }
+    }
+}
+
+impl NodeAccess {
     fn credentials(&self) -> Result<Credentials, NodeConfigErrorKind> {
         match (&self.cookie_file, &self.user, &self.password_file) {
             (None, None, None) => Ok(Credentials::None),
@@ -143,6 +205,29 @@ impl NodeConfig {
                 Ok(Credentials::PasswordFile { user: user.clone(), file: file.clone() })
             }
             _ => Err(NodeConfigErrorKind::Credentials),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, NodeConfig};
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn the_stall_threshold_follows_the_block_time() {
+        for (network, configured, expected) in [
+            ("bitcoin", None, Some(12_000)),
+            ("arbitrum", None, Some(120)),
+            ("bitcoin-regtest", None, None),
+            ("evm-777-tst", None, Some(1_800)),
+            ("lightning", None, None),
+            ("bitcoin-regtest", Some(5), Some(5)),
+            ("arbitrum", Some(0), None),
+        ] {
+            let config = json!({ "network": network, "url": "", "stall_after_s": configured });
+            let config: NodeConfig = from_value(config).unwrap();
+            assert_eq!(config.stall_after(), expected.map(Duration::from_secs), "{network}");
         }
     }
 }

@@ -30,7 +30,8 @@
 //! - [`connect`]: creates the client for a network.
 //! - [`Endpoint`]: a node's URL and credentials.
 //! - [`NodeError`]: why a call failed.
-//! - [`AddressIndex`] and [`WalletScan`]: deposit detection and reconciliation, shared by the
+//! - [`NodePool`]: failover between the nodes of a network.
+//! - [`BlockReader`] and [`WalletScan`]: deposit detection and reconciliation, shared by the
 //!   server and observers.
 //! - [`CLIENTS`]: the client of each chain family, such as [`bitcoin_core`] or [`ethereum`].
 
@@ -39,6 +40,7 @@
 mod abi;
 mod address_index;
 pub mod bitcoin_core;
+mod block_reader;
 pub mod cardano;
 mod collector;
 mod compare;
@@ -51,6 +53,7 @@ mod hash;
 
 pub mod lightning;
 mod moved;
+mod pool;
 mod port;
 mod progress;
 pub mod solana;
@@ -63,16 +66,18 @@ mod verdict;
 
 pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
+pub use block_reader::{BlockReader, MAX_SCAN_LAG};
 pub use cardano::CardanoNode;
 pub use compare::{
     AddressSelection, COPY_BATCH, FundsLocation, PastBalance, SLICES, ScanBreadth, ScanResult,
     SliceRotation, Surplus, WalletScan, is_worth_sweeping, past_balance,
 };
-pub use config::{NodeConfig, NodeConfigError, NodeConfigErrorKind};
+pub use config::{NodeAccess, NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
 pub use lightning::LightningNode;
+pub use pool::NodePool;
 pub use port::{
     BroadcastOutcome, BroadcastRejection, ChainNode, Inclusion, IncomingPayment, IsOurs, Liquidity,
     NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason, RejectionReason,

@@ -243,6 +243,13 @@ impl Transfers {
         let block = node.tip().await?;
         let attempts =
             self.bus.read(|state| TransferContext::from_state(state, id)?.decode_all())?;
+        // The planner's time may be from another node. Only one that is past the expiry itself can
+        // rule out that a block has the transaction.
+        let expiry = attempts.values().filter_map(|decoded| decoded.expires).max();
+        if node.finalized_time().await?.is_some_and(|time| Some(time) <= expiry) {
+            let height = block.height.saturating_add(1);
+            return Err(StepError::Unavailable(reasons::node_lacks_block(network, height)));
+        }
         let transactions =
             attempts.into_iter().filter_map(|(number, decoded)| Some((number, decoded.id?)));
         for (attempt, transaction) in transactions {

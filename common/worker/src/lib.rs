@@ -87,8 +87,11 @@ use tokio::{
 };
 
 pub mod reasons;
+mod scan_lag;
 #[cfg(test)]
 mod tests;
+
+pub use scan_lag::with_lag_alert;
 
 /// The log that the jobs work on: the custody server's own, or a verified copy.
 pub trait Log: Send + Sync + 'static {

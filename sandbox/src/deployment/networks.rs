@@ -257,20 +257,24 @@ impl Networks {
         self.ethereum.stop();
     }
 
-    /// The tables for all nodes in the server's configuration.
+    /// The tables for all nodes in the server's configuration. Stall alerts are off, because these
+    /// nodes mine on demand even if they pose as a public network.
     pub(super) fn configuration(&self) -> String {
         let mut text = self.bitcoin.as_ref().map(BitcoinNode::configuration).unwrap_or_default();
         let _ = write!(
             text,
             "\n[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"{}\"\ncookie_file = {:?}\n\
-             \n[[nodes]]\nnetwork = \"{}\"\nurl = \"{}\"\n",
+             \n[[nodes]]\nnetwork = \"{}\"\nurl = \"{}\"\nstall_after_s = 0\n",
             self.litecoin.url(),
             self.litecoin.cookie_file(),
             self.ethereum.network(),
             self.ethereum.url()
         );
         for (network, url) in self.others() {
-            let _ = write!(text, "\n[[nodes]]\nnetwork = \"{network}\"\nurl = \"{url}\"\n");
+            let _ = write!(
+                text,
+                "\n[[nodes]]\nnetwork = \"{network}\"\nurl = \"{url}\"\nstall_after_s = 0\n"
+            );
         }
         text
     }

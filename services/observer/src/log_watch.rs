@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, governance::Role};
-use strongroom_rpc::{ChainNode, NodeConfig, NodeConfigErrorKind};
+use strongroom_rpc::{NodeConfig, NodeConfigErrorKind, NodePool};
 use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
@@ -34,7 +34,7 @@ pub struct LogWatch<'a> {
     config: &'a ObserverConfig,
     /// The verified log.
     pub custody: CustodyConnection,
-    nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
+    nodes: BTreeMap<Network, Arc<NodePool>>,
     /// Encrypts the stored alerts. `None` if no webhook is configured.
     sealer: Option<Arc<Sealer>>,
 }
@@ -67,7 +67,7 @@ async fn observe_until_stopped(log_watch: &LogWatch<'_>) -> Result<()> {
 }
 
 /// Creates the clients of the configured nodes.
-fn node_clients(config: &ObserverConfig) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>> {
+fn node_clients(config: &ObserverConfig) -> Result<BTreeMap<Network, Arc<NodePool>>> {
     for node in &config.nodes {
         ensure!(
             !node.network.has_own_node(),

@@ -34,6 +34,9 @@ strongroom_domain::define_reasons! {
         "the address held {actual} after that block, not {reported}";
     block_hash_differs() = "the chain's block at that height has a different hash";
     deposit_not_in_block() = "that block doesn't contain it";
+    contract_payment_not_traced() =
+        "the observer can't verify this contract payment, because it has no call traces for that \
+         block";
     deposit_source_unrecorded() =
         "it came from one of our addresses, and the log has no matching transfer";
     deposit_details_differ() = "that block has a different deposit at the same txid and index";

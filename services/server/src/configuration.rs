@@ -37,11 +37,11 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
     jobs::nodes(&config.nodes, tls)?;
     for node in &config.nodes {
         // A cookie file isn't checked, because it exists only while its node runs.
-        if let Some(file) = &node.password_file
-            && let Err(error) = File::open(file)
-        {
-            let kind = NodeConfigErrorKind::PasswordFile { file: file.clone(), error };
-            return Err(NodeConfigError { network: node.network, kind }.into());
+        for file in node.all_nodes().into_iter().filter_map(|access| access.password_file) {
+            if let Err(error) = File::open(&file) {
+                let kind = NodeConfigErrorKind::PasswordFile { file, error };
+                return Err(NodeConfigError { network: node.network, kind }.into());
+            }
         }
     }
     for witness in &config.witnesses {

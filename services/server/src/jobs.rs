@@ -265,11 +265,11 @@ pub(super) fn nodes(configured: &[NodeConfig], tls: &TlsKey) -> Result<ChainNode
     let mut nodes = ChainNodes::new();
     let clients =
         NodeConfig::clients(configured, |gate_key| Ok(Arc::new(connecting(tls, gate_key.0)?)))?;
-    for (network, client) in clients {
+    for (network, pool) in clients {
         if let Some(warning) = network.preview_warning() {
             tracing::warn!("{warning}");
         }
-        nodes.add(network, client);
+        nodes.add_pool(network, pool);
     }
     Ok(nodes)
 }

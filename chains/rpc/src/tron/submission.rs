@@ -6,7 +6,7 @@
 //! once a final block is later than its expiry.
 
 use super::TronNode;
-use crate::{BroadcastOutcome, NodeError, RejectionReason, verdict::Verdict};
+use crate::{BroadcastOutcome, NodeError, RejectionReason, TransactionStatus, verdict::Verdict};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{SignedTx, tron::expires_ms};
@@ -59,8 +59,14 @@ impl TronNode {
         }
         let unavailable = || self.rpc.unavailable(format!("{code}: {message}"));
         let submission = verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message);
-        if submission.is_rejected_as(RejectionReason::Expired) && !self.has_expired(signed).await? {
-            return Err(unavailable());
+        if submission.is_rejected_as(RejectionReason::Expired) {
+            if !self.has_expired(signed).await? {
+                return Err(unavailable());
+            }
+            // The caller's lookup may have gone to another node, or to this one before it caught up.
+            if let TransactionStatus::InBlock(_) = self.transaction_status(&signed.id).await? {
+                return Ok(BroadcastOutcome::AlreadyKnown);
+            }
         }
         Ok(submission)
     }

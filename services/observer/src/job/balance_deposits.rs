@@ -26,7 +26,7 @@ impl Observer {
         let has_history = chain.network.funds() == FundsModel::AccountWithNonce;
         let confirmations = if has_history { confirmations } else { 1 };
         let is_confirmed = chain.confirmed_height(confirmations).await? >= Some(block.height);
-        let node = chain.node.as_ref();
+        let node = chain.node().as_ref();
         let objection = if !is_confirmed {
             reasons::block_unconfirmed(confirmations)
         } else if node.block_hash(block.height).await?.as_ref() != Some(&block.hash) {

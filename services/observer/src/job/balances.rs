@@ -169,7 +169,7 @@ impl Observer {
         let scan = WalletScan::start(
             &self.custody,
             chain.network,
-            Arc::clone(&chain.node),
+            Arc::clone(chain.node()),
             confirmations,
             selection,
         )
@@ -198,7 +198,7 @@ impl Observer {
             state.open_transfers.iter().filter_map(unobserved_payment).collect()
         });
         for Confirmed { transaction, block, .. } in &payments {
-            let status = chain.node.status(transaction, block.height).await?;
+            let status = chain.node().status(transaction, block.height).await?;
             if !matches!(status, TransactionStatus::InBlock(inclusion) if inclusion.succeeded) {
                 return Ok(false);
             }
@@ -304,7 +304,7 @@ async fn holds_reserve(
     let has_all =
         reserve.assets.iter().all(|held| missing(held.asset).min(held.ledger) <= held.missing);
     let Some(block) = reserve.block.as_ref().filter(|_| has_all) else { return Ok(false) };
-    Ok(chain.node.block_hash(block.height).await?.as_ref() == Some(&block.hash))
+    Ok(chain.node().block_hash(block.height).await?.as_ref() == Some(&block.hash))
 }
 
 #[cfg(test)]

@@ -1,10 +1,16 @@
-//! A network's node, as the observer uses it. Many deposits are in the same block, so the tip and the blocks are kept for
+//! A network's nodes, as the observer uses them. Many deposits are in the same block, so the tip and the blocks are kept for
 //! some seconds.
 
 use crate::{CustodyConnection, reasons};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use futures::{StreamExt as _, stream::BoxStream};
+use std::{
+    collections::BTreeMap,
+    ops::RangeInclusive,
+    sync::{self, Arc, MutexGuard, PoisonError},
+    time::Duration,
+};
 use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
-use strongroom_rpc::{AddressIndex, ChainNode};
+use strongroom_rpc::{BlockReader, ChainNode, NodeError, NodePool, ScannedBlock};
 use strongroom_worker::StepError;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -12,28 +18,51 @@ use tokio::{sync::Mutex, time::Instant};
 const POLLS_PER_BLOCK: u32 = 3;
 
 /// The deposits that the log should have for a block.
-pub(super) type BlockDeposits = Arc<BTreeMap<DepositId, DepositSeen>>;
+#[derive(Clone)]
+pub(super) struct BlockDeposits {
+    pub(super) by_id: Arc<BTreeMap<DepositId, DepositSeen>>,
+    /// Whether payments from contracts may be missing.
+    pub(super) lacks_traces: bool,
+}
 
 pub(super) struct Chain {
     pub(super) network: Network,
-    pub(super) node: Arc<dyn ChainNode>,
+    pub(super) pool: Arc<NodePool>,
     poll: Duration,
     /// The height of the tip, and when the node was asked.
     tip: Mutex<Option<(Instant, u64)>>,
-    /// The lock is held while a block is read, so invented deposits in thousands of blocks don't flood the node.
-    blocks: Mutex<RecentBlocks>,
+    reader: BlockReader,
+    /// Held while a single block is read, so invented deposits in thousands of blocks don't flood the node.
+    reading: Mutex<()>,
+    cache: sync::Mutex<BlockCache>,
 }
 
-struct RecentBlocks {
-    index: AddressIndex,
-    /// The blocks by their height, and when each was read.
-    deposits: BTreeMap<u64, (Instant, BlockDeposits)>,
-}
+/// The blocks by their height, and when each was read.
+type BlockCache = BTreeMap<u64, (Instant, BlockDeposits)>;
 
 impl Chain {
-    pub(super) fn new(network: Network, node: Arc<dyn ChainNode>, poll: Duration) -> Self {
-        let blocks = RecentBlocks { index: AddressIndex::new(network), deposits: BTreeMap::new() };
-        Self { network, node, poll, tip: Mutex::default(), blocks: Mutex::new(blocks) }
+    pub(super) fn new(network: Network, nodes: Arc<NodePool>, poll: Duration) -> Self {
+        Self {
+            network,
+            pool: nodes,
+            poll,
+            tip: Mutex::default(),
+            reader: BlockReader::new(network),
+            reading: Mutex::default(),
+            cache: sync::Mutex::default(),
+        }
+    }
+
+    /// Returns the active node. Call it only once for requests that lead to one conclusion.
+    pub(super) fn node(&self) -> &Arc<dyn ChainNode> {
+        self.pool.active()
+    }
+
+    /// Switches to another node if one has caught up.
+    pub(super) async fn fail_over(&self) {
+        // A concurrent poll could return a tip that the new node hasn't reached.
+        let _tip = self.tip.lock().await;
+        self.pool.fail_over(0).await;
     }
 
     /// Returns the confirmations that the policy requires. Without a number, nothing is ever final.
@@ -48,8 +77,8 @@ impl Chain {
         }
         let asked_at = Instant::now();
         // No network is ever set aside, because a human may repair the node at any time.
-        let unavailable = |error: strongroom_rpc::NodeError| StepError::unavailable(error);
-        let height = self.node.tip().await.map_err(unavailable)?.height;
+        let unavailable = |error: NodeError| StepError::unavailable(error);
+        let height = self.pool.poll_tip().await.map_err(unavailable)?.height;
         *tip = Some((asked_at, height));
         Ok(height)
     }
@@ -68,22 +97,49 @@ impl Chain {
         custody: &CustodyConnection,
         height: u64,
     ) -> Result<BlockDeposits, StepError> {
-        let mut blocks = self.blocks.lock().await;
-        let lifetime = self.poll.saturating_mul(POLLS_PER_BLOCK);
-        blocks.deposits.retain(|_, (read_at, _)| read_at.elapsed() < lifetime);
-        if let Some((_, deposits)) = blocks.deposits.get(&height) {
-            return Ok(Arc::clone(deposits));
+        let _reading = self.reading.lock().await;
+        if let Some((_, deposits)) = self.fresh_cache().get(&height) {
+            return Ok(deposits.clone());
         }
-        let block = blocks.index.read_block(custody, self.node.as_ref(), height).await?;
+        let block = self.reader.read_from_any_node(custody, &self.pool, height).await;
+        self.cache_block(custody, height, block)
+    }
+
+    /// Like [`Self::deposits`], for a batch of blocks from the start of `heights`.
+    pub(super) fn read_batch<'a>(
+        &'a self,
+        custody: &'a CustodyConnection,
+        heights: RangeInclusive<u64>,
+    ) -> BoxStream<'a, (u64, Result<BlockDeposits, StepError>)> {
+        let blocks = self.reader.read_batch(custody, self.node().as_ref(), heights);
+        blocks
+            .map(move |(height, block)| (height, self.cache_block(custody, height, block)))
+            .boxed()
+    }
+
+    fn fresh_cache(&self) -> MutexGuard<'_, BlockCache> {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let lifetime = self.poll.saturating_mul(POLLS_PER_BLOCK);
+        cache.retain(|_, (read_at, _)| read_at.elapsed() < lifetime);
+        cache
+    }
+
+    fn cache_block(
+        &self,
+        custody: &CustodyConnection,
+        height: u64,
+        block: Result<Option<ScannedBlock>, NodeError>,
+    ) -> Result<BlockDeposits, StepError> {
         let block =
-            block.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
-        let deposits: BlockDeposits = Arc::new(custody.read(|state| {
+            block?.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
+        let by_id = Arc::new(custody.read(|state| {
             let arrivals = block.arrivals.iter();
-            let deposits =
-                arrivals.filter_map(|arrival| blocks.index.deposit(state, arrival, &block.at));
+            let deposits = arrivals
+                .filter_map(|arrival| self.reader.index().deposit(state, arrival, &block.at));
             deposits.map(|seen| (DepositId::derive(self.network, &seen.locator), seen)).collect()
         }));
-        blocks.deposits.insert(height, (Instant::now(), Arc::clone(&deposits)));
+        let deposits = BlockDeposits { by_id, lacks_traces: block.trace_gap.is_some() };
+        self.fresh_cache().insert(height, (Instant::now(), deposits.clone()));
         Ok(deposits)
     }
 }

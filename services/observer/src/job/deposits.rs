@@ -1,19 +1,30 @@
 //! Compares deposits in both directions: the chain must have each deposit that the log calls final, and the log must have
 //! each payment to a deposit address.
 
-use super::{Observer, ObserverItem, ObserverScratch, chain::Chain};
+use super::{
+    Observer, ObserverItem, ObserverScratch,
+    chain::{BlockDeposits, Chain},
+};
 use crate::reasons;
+use futures::StreamExt as _;
+use std::ops::RangeInclusive;
 use strongroom_domain::{
     Command, DepositId, Digest, Network, Reason, State,
     attestation::AttestedFact,
     decide,
     deposit::{Deposit, DepositOrigin, DepositSeen},
-    fact_content, is_from_unrecorded_payment,
+    fact_content,
+    governance::Role,
+    is_from_unrecorded_payment,
 };
-use strongroom_worker::{Next, StateReason, StepError};
+use strongroom_rpc::{MAX_SCAN_LAG, is_worth_sweeping};
+use strongroom_worker::{
+    Log as _, Next, StateReason, StepError, reasons::chain_tip_stalled, with_lag_alert,
+};
+use tokio::time::Instant;
 
-/// The most blocks that one step reads.
-const MAX_BLOCKS_PER_STEP: usize = 50;
+/// After so many failures in a row, each further one tries another node.
+const FAILURES_BEFORE_FAILOVER: u32 = 3;
 /// After so many failures in a row, a block becomes an item of its own, and later ones are read.
 const MAX_FAILURES: u32 = 8;
 /// An alert opens if a block takes longer than this to become final by the policy: a day, in seconds.
@@ -48,11 +59,40 @@ impl Observer {
         }
         let confirmed_height = chain.confirmed_height(confirmations).await?.unwrap_or_default();
         let first_height = *scratch.next_height.get_or_insert(confirmed_height.saturating_add(1));
-        for height in (first_height..=confirmed_height).take(MAX_BLOCKS_PER_STEP) {
-            let is_recorded = match self.unrecorded_deposits(chain, height).await {
-                Ok(unrecorded) => unrecorded.is_empty(),
+        let result = self.read_batch(chain, first_height..=confirmed_height, scratch).await;
+        let next_height = scratch.next_height.unwrap_or(first_height);
+        let blocks_behind = confirmed_height.saturating_add(1).saturating_sub(next_height);
+        if blocks_behind > 0 {
+            let result = result.map(|()| Next::Continue);
+            if scratch.behind_since.get_or_insert_with(Instant::now).elapsed() < MAX_SCAN_LAG {
+                return result;
+            }
+            return with_lag_alert(result, chain.network, blocks_behind, self.custody.now());
+        }
+        scratch.behind_since = None;
+        let poll = self.settings.poll();
+        let Some(threshold) = chain.pool.stalled_for() else {
+            return Ok(Next::Wait(self.wait(reasons::awaiting_next_block(), poll)));
+        };
+        let reason = chain_tip_stalled(chain.network, chain.tip_height().await?, threshold);
+        Ok(Next::Wait(self.wait(reason, poll).alert(Role::Administrator)))
+    }
+
+    async fn read_batch(
+        &self,
+        chain: &Chain,
+        heights: RangeInclusive<u64>,
+        scratch: &mut ObserverScratch,
+    ) -> Result<(), StepError> {
+        let mut blocks = chain.read_batch(&self.custody, heights);
+        while let Some((height, deposits)) = blocks.next().await {
+            let is_recorded = match deposits {
+                Ok(deposits) => self.unrecorded_deposits(&deposits).is_empty(),
                 Err(error) if scratch.looks < MAX_FAILURES => {
                     scratch.looks = scratch.looks.saturating_add(1);
+                    if scratch.looks >= FAILURES_BEFORE_FAILOVER {
+                        chain.fail_over().await;
+                    }
                     return Err(StepError::unavailable(error));
                 }
                 Err(_) => false,
@@ -63,30 +103,27 @@ impl Observer {
             scratch.looks = 0;
             scratch.next_height = Some(height.saturating_add(1));
         }
-        if scratch.next_height <= Some(confirmed_height) {
-            return Ok(Next::Continue);
-        }
-        Ok(Next::Wait(self.wait(reasons::awaiting_next_block(), self.settings.poll())))
+        Ok(())
     }
 
     /// Returns the deposits in a final block that the log lacks, or doesn't call final. It rightly lacks those that the
     /// rules refuse, such as internal transfers and unadmitted tokens.
-    async fn unrecorded_deposits(
-        &self,
-        chain: &Chain,
-        height: u64,
-    ) -> Result<Vec<DepositSeen>, StepError> {
-        let deposits = chain.deposits(&self.custody, height).await?;
-        Ok(self.custody.read(|state| {
+    fn unrecorded_deposits(&self, deposits: &BlockDeposits) -> Vec<DepositSeen> {
+        self.custody.read(|state| {
             let is_unrecorded = |(id, seen): &(&DepositId, &DepositSeen)| {
                 let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
                 let is_held_back = seen.origin == DepositOrigin::Payment
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
+                // An honest server can lack a trace, and a stranger's dust must not raise an alert then.
+                let is_excused = seen.is_contract_payment()
+                    && !is_worth_sweeping(state, seen.asset, seen.amount);
                 is_held_back
-                    || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
+                    || (!is_excused
+                        && decide(state, command, state.time)
+                            .is_ok_and(|events| !events.is_empty()))
             };
-            deposits.iter().filter(is_unrecorded).map(|(_, seen)| seen.clone()).collect()
-        }))
+            deposits.by_id.iter().filter(is_unrecorded).map(|(_, seen)| seen.clone()).collect()
+        })
     }
 
     /// Waits until the log has all deposits of a block.
@@ -101,7 +138,8 @@ impl Observer {
         if chain.confirmed_height(confirmations.unwrap_or(u32::MAX)).await? < Some(height) {
             return Ok(Next::Done);
         }
-        let unrecorded = self.unrecorded_deposits(chain, height).await?;
+        let deposits = chain.deposits(&self.custody, height).await?;
+        let unrecorded = self.unrecorded_deposits(&deposits);
         let Some(DepositSeen { amount, asset, address, locator, .. }) = unrecorded.first() else {
             return Ok(Next::Done);
         };
@@ -193,7 +231,10 @@ impl Observer {
             return Ok(Some(reasons::block_unconfirmed(*confirmations)));
         }
         let deposits = chain.deposits(&self.custody, height).await?;
-        Ok(match deposits.get(&id) {
+        Ok(match deposits.by_id.get(&id) {
+            None if deposits.lacks_traces && seen.is_contract_payment() => {
+                Some(reasons::contract_payment_not_traced())
+            }
             None => Some(reasons::deposit_not_in_block()),
             Some(on_chain)
                 if self.custody.read(|state| is_from_unrecorded_payment(state, on_chain)) =>

@@ -34,9 +34,9 @@ use strongroom_domain::{
     awaits_observer, fact_content,
     governance::Role,
 };
-use strongroom_rpc::ChainNode;
+use strongroom_rpc::NodePool;
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup, Worker, after};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 
 /// The observer signs at most once in so many poll intervals, so that one entry of the log covers many deposits.
 const POLLS_PER_SIGNATURE: u32 = 5;
@@ -86,12 +86,12 @@ impl ObserverSettings {
 pub(crate) fn start(
     worker: &mut Worker,
     custody: CustodyConnection,
-    nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
+    nodes: BTreeMap<Network, Arc<NodePool>>,
     settings: ObserverSettings,
 ) {
     let chains = nodes
         .into_iter()
-        .map(|(network, node)| (network, Chain::new(network, node, settings.poll())))
+        .map(|(network, pool)| (network, Chain::new(network, pool, settings.poll())))
         .collect();
     let (requests, requested) = mpsc::unbounded_channel();
     let observer = Observer { custody, chains, settings, unsigned: Mutex::default(), requests };
@@ -144,6 +144,8 @@ struct ObserverScratch {
     confirmed_content: Option<Digest>,
     /// The next block of a chain.
     next_height: Option<u64>,
+    /// Since when a chain has had confirmed blocks left to read.
+    behind_since: Option<Instant>,
     /// The earliest time of the next signature.
     next_signature: Timestamp,
     transfer: Option<Box<TransferScratch>>,

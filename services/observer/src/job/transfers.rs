@@ -3,8 +3,7 @@
 
 use super::{Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
     Digest, Network, Reason, State, Timestamp, TransferId, Txid,
@@ -136,7 +135,7 @@ impl Observer {
         };
         let Some(chain) = self.chains.get(network) else { return Ok(None) };
         let Confirmed { transaction, block, fee, .. } = confirmed;
-        let objection = match chain.node.status(transaction, block.height).await? {
+        let objection = match chain.node().status(transaction, block.height).await? {
             TransactionStatus::Unknown | TransactionStatus::InMempool => {
                 reasons::transaction_not_in_block()
             }
@@ -213,7 +212,8 @@ async fn is_excluded(
     let mut confirmations = None;
     let mut next_look = tip.saturating_add(1);
     for (transaction, purpose) in &transfer.unpaying_transactions {
-        let TransactionStatus::InBlock(block) = chain.node.status(transaction, since).await? else {
+        let TransactionStatus::InBlock(block) = chain.node().status(transaction, since).await?
+        else {
             continue;
         };
         // Nothing can be attested before this block is finalized, which can take thousands more.
@@ -253,10 +253,12 @@ const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded
 /// a chain that has halted can still take an old transaction when it goes on.
 async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, StepError> {
     // The time is read first, so a transaction that is unknown afterwards is in no block up to that time.
-    let finalized_time = chain.node.finalized_time().await?.unwrap_or(Timestamp::EPOCH);
+    // That holds only if the same node responds.
+    let node = chain.node();
+    let finalized_time = node.finalized_time().await?.unwrap_or(Timestamp::EPOCH);
     for DecodedTx { id, expires, .. } in &transfer.attempts {
         let Some(transaction) = id else { return Ok(false) };
-        let has_ended = match chain.node.status(transaction, 0).await? {
+        let has_ended = match node.status(transaction, 0).await? {
             TransactionStatus::InBlock(block) => {
                 !block.succeeded && block.confirmations >= transfer.finalized_after
             }

@@ -129,10 +129,14 @@ async fn first_entry(config: &Config) -> Result<String> {
 
 async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {
     let subject = format!("node {}", node.network);
-    let height = node_height(node).await;
+    let height = node_height(node, 0).await;
     let is_slow =
         node.birth_height == 0 && height.as_ref().is_ok_and(|height| *height > MAX_NEEDLESS_BLOCKS);
     list.require(&subject, height.map(|height| format!("at height {height}")))?;
+    for number in 1..=node.fallbacks.len() {
+        let height = node_height(node, number).await.map(|height| format!("at height {height}"));
+        list.advise(&format!("{subject}, fallback {number}"), height)?;
+    }
     if let Some(warning) = node.network.preview_warning() {
         list.advise(&subject, Err(anyhow!(warning)))?;
     }
@@ -144,10 +148,12 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
     Ok(())
 }
 
-async fn node_height(node: &NodeConfig) -> Result<u64> {
+/// `index` is 0 for the primary node, and counts the fallbacks from 1.
+async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
     let no_gate = |_| Err(NodeConfigErrorKind::GateUnsupported);
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
-    let client = clients.get(&node.network).context("it has no client")?;
+    let client = clients.get(&node.network).and_then(|pool| pool.nodes().get(index).copied());
+    let client = client.context("it has no client")?;
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
     let height = tip?.height;
     if let Some(setting) = client.missing_setting().await? {

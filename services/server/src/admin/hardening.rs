@@ -101,8 +101,11 @@ async fn tokens(config: &Config) -> Result<String> {
 }
 
 fn node_connections(nodes: &[NodeConfig]) -> Result<String> {
-    let unencrypted =
-        nodes.iter().filter(|node| confidential_url::<reqwest::Url>(&node.url).is_none());
+    let unencrypted = nodes.iter().filter(|node| {
+        node.all_nodes()
+            .iter()
+            .any(|access| confidential_url::<reqwest::Url>(&access.url).is_none())
+    });
     let warning = |node: &NodeConfig| {
         format!(
             "an attacker on the network can forge the responses of the {} node: use https:// or a \

@@ -15,9 +15,9 @@ tests:
       - {series: 'strongroom_signer_entries_behind{signer="zurich-1"}', values: '0x303 5000 2000 3x1134'}
       - {series: 'strongroom_signer_keys_unusable', values: '0x700 1 0x738'}
       - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '50000000000-10000x1440'}
-      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x90 101x150 102x200 103x230 104x200 105x200 106x230 107x133'}
-      - {series: 'strongroom_chain_height{network="ethereum"}', values: '1+5x1440'}
-      - {series: 'strongroom_chain_height{network="litecoin-regtest"}', values: '101x1440'}
+      - {series: 'strongroom_chain_stalled{network="bitcoin"}', values: '0x1440'}
+      - {series: 'strongroom_scan_blocks_behind{network="arbitrum"}', values: '0x601 400 100 0x836'}
+      - {series: 'strongroom_node_failovers_total{network="bitcoin"}', values: '0x1440'}
       - {series: 'strongroom_log_position', values: '5000+100x1440'}
       - {series: 'strongroom_read_model_position', values: '4990+100x1440'}
       - {series: 'strongroom_http_responses_total{status="200"}', values: '0+600x1440'}
@@ -62,21 +62,27 @@ tests:
       - {series: 'strongroom_alerts_open{task="signers"}', values: '0x20'}
     promql_expr_test:
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="StrongroomAlert", task="webhooks"}', value: 1}]}
-  - name: an Ethereum node loses its peers
+  - name: a node loses its peers
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
-      - {series: 'strongroom_chain_height{network="ethereum"}', values: '1+5x10 51x60'}
-      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x70'}
+      - {series: 'strongroom_chain_stalled{network="ethereum"}', values: '0x10 1x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 41m, exp_samples: [{labels: '{alertname="StrongroomChainStandsStill", network="ethereum"}', value: 1}]}
-  - name: a Bitcoin node loses its peers
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="StrongroomChainStandsStill", network="ethereum"}', value: 1}]}
+  - name: a node is too slow
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
-      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x10 101x300'}
+      - {series: 'strongroom_scan_blocks_behind{network="ethereum"}', values: '0x10 1x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 4h12m, exp_samples: [{labels: '{alertname="StrongroomChainStandsStill", network="bitcoin"}', value: 1}]}
+      - {expr: *firing, eval_time: 22m, exp_samples: [{labels: '{alertname="StrongroomScannerBehind", network="ethereum"}', value: 1}]}
+  - name: a node dies, and a fallback takes over
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_node_failovers_total{network="ethereum"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="StrongroomNodeFailover", network="ethereum"}', value: 1}]}
   - name: the server is overloaded
     interval: 1m
     input_series:

@@ -9,13 +9,15 @@ use std::{
 };
 use strongroom_chains::TxParams;
 use strongroom_domain::{Address, DepositId, Network, deposit::BlockRef};
-use strongroom_rpc::{ChainNode, NodePool};
+use strongroom_rpc::{ChainNode, MAX_SCAN_LAG, NodePool};
 use tokio::time::Instant;
 
 /// The nodes of each network. All jobs share them.
 #[derive(Default)]
 pub struct ChainNodes {
     nodes: BTreeMap<Network, Arc<NodePool>>,
+    /// How long the deposit scan may stay behind the tip before an alert opens.
+    pub max_scan_lag: Duration,
     /// How long a node's fee estimate is reused.
     pub fees_for: Duration,
     /// How long approved transfers wait for others with which they can share a transaction. Networks that aren't here
@@ -28,8 +30,18 @@ pub struct ChainNodes {
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
     /// The heights of blocks in which observers have found deposits that the log lacks.
     unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
+    scans: Mutex<BTreeMap<Network, ScanStatus>>,
     /// Deposits that other jobs have recorded, until the job `blocks` takes them over.
     unwatched: Mutex<BTreeMap<Network, Vec<DepositId>>>,
+}
+
+/// The progress of a network's deposit scan.
+#[derive(Clone, Copy, Debug)]
+pub struct ScanStatus {
+    /// The number of blocks between the last scanned one and the node's tip.
+    pub blocks_behind: u64,
+    /// When the scan fell behind. `None` while it is at the tip.
+    pub behind_since: Option<Instant>,
 }
 
 /// Ignored contracts that are remembered for each network. There is a limit because anyone can
@@ -51,7 +63,7 @@ struct SeenTip {
 
 impl ChainNodes {
     pub fn new() -> Self {
-        Self { fees_for: Duration::from_secs(10), ..Self::default() }
+        Self { fees_for: Duration::from_secs(10), max_scan_lag: MAX_SCAN_LAG, ..Self::default() }
     }
 
     /// Sets the network's only node, without an alert for a stalled tip.
@@ -174,6 +186,18 @@ impl ChainNodes {
     pub(crate) fn take_unwatched(&self, network: Network) -> Vec<DepositId> {
         let mut unwatched = self.unwatched.lock().unwrap_or_else(PoisonError::into_inner);
         unwatched.remove(&network).unwrap_or_default()
+    }
+
+    /// Returns the progress of the deposit scan. `None` until the node has responded once.
+    pub fn scan_status(&self, network: Network) -> Option<ScanStatus> {
+        self.scans.lock().unwrap_or_else(PoisonError::into_inner).get(&network).copied()
+    }
+
+    pub(crate) fn set_blocks_behind(&self, network: Network, blocks_behind: u64) {
+        let mut scans = self.scans.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = scans.get(&network).and_then(|status| status.behind_since);
+        let behind_since = (blocks_behind > 0).then(|| earlier.unwrap_or_else(Instant::now));
+        scans.insert(network, ScanStatus { blocks_behind, behind_since });
     }
 
     fn tips(&self) -> MutexGuard<'_, BTreeMap<Network, SeenTip>> {

@@ -58,7 +58,7 @@ pub mod signers;
 pub mod transfer;
 
 pub use bus::{Bus, CommandError, IdempotencyKey, Outcome, Request};
-pub use chain_nodes::ChainNodes;
+pub use chain_nodes::{ChainNodes, ScanStatus};
 pub use clock::LogClock;
 pub use strongroom_worker as worker;
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use strongroom_commands::signers::SignerStats;
-use strongroom_domain::{Amount, SignerId, governance::Role, proposal::Proposal};
+use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::Proposal};
 use strongroom_rpc::Liquidity;
 
 use super::{Application, Operation, operation::get, views};
@@ -129,12 +129,20 @@ impl Application {
     /// The figures of our own nodes are in base units, as of the last comparison with the log.
     fn node_metrics(&self, text: &mut MetricsText) {
         let nodes = &self.0.parts.nodes;
-        let height = |network| Some((network, nodes.last_tip(network)?.height));
-        text.by_label(
-            "strongroom_chain_height",
-            "network",
-            nodes.networks().into_iter().filter_map(height),
-        );
+        let mut by_network = |name, read: &dyn Fn(Network) -> Option<u64>| {
+            let value = |network| Some((network, read(network)?));
+            text.by_label(name, "network", nodes.networks().into_iter().filter_map(value));
+        };
+        by_network("strongroom_chain_height", &|network| Some(nodes.last_tip(network)?.height));
+        by_network("strongroom_chain_stalled", &|network| {
+            Some(nodes.pool(network)?.stalled_for().is_some().into())
+        });
+        by_network("strongroom_scan_blocks_behind", &|network| {
+            Some(nodes.scan_status(network)?.blocks_behind)
+        });
+        by_network("strongroom_node_failovers_total", &|network| {
+            Some(nodes.pool(network)?.failovers())
+        });
         let mut own_nodes = |name, read: fn(&Liquidity) -> Amount| {
             let value = |network| Some((network, read(&self.last_liquidity(network)?.1)));
             text.by_label(name, "network", nodes.networks().into_iter().filter_map(value));

@@ -5,7 +5,7 @@
 //! [`State`]. If the network has a gas station, it includes the change addresses, because a third
 //! party's payment to one is a deposit to the gas station account.
 
-use crate::{ChainNode, IncomingPayment, NodeError, ReadState, ScannedBlock};
+use crate::IncomingPayment;
 use std::collections::{BTreeMap, HashMap};
 use strongroom_domain::{
     Address, Network, State, WalletId, address_owner, check_not_change, credited_account,
@@ -49,28 +49,6 @@ impl AddressIndex {
                 *next = index.saturating_add(1);
             }
         }
-    }
-
-    /// Fetches the block at `height` and extracts its payments to deposit addresses, refreshing the
-    /// index as needed. Returns `None` in the same cases as [`ChainNode::block`].
-    pub async fn read_block(
-        &mut self,
-        log: &impl ReadState,
-        node: &dyn ChainNode,
-        height: u64,
-    ) -> Result<Option<ScannedBlock>, NodeError> {
-        let mut is_fresh = false;
-        let mut is_ours = |address: &Address| {
-            // One refresh is enough: any address paid in this block was issued before the node
-            // returned the block.
-            if !is_fresh {
-                log.read_state(|state| self.refresh(state));
-                is_fresh = true;
-            }
-            self.owners.contains_key(address)
-        };
-        let tokens = log.read_state(State::tokens);
-        node.block(height, &tokens, &mut is_ours).await
     }
 
     /// Returns whether the address is indexed.

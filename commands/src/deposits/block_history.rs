@@ -44,6 +44,10 @@ impl BlockHistory {
             .map_or(self.birth_height, |last| last.height.saturating_add(1).max(self.birth_height))
     }
 
+    pub(super) fn first(&self) -> Option<&BlockRef> {
+        self.blocks.front()
+    }
+
     pub(super) fn last(&self) -> Option<&BlockRef> {
         self.blocks.back()
     }
@@ -90,5 +94,5 @@ impl BlockHistory {
     }
 }
 
-/// After a deeper reorg all blocks are read again.
+/// After a deeper reorg, the scan resumes `finalized_after` blocks below the oldest of these.
 pub(super) const MAX_BLOCKS: usize = 100;

@@ -26,6 +26,7 @@
 mod block_history;
 mod cursor;
 mod recent;
+mod reorgs;
 mod skipped;
 #[cfg(test)]
 mod tests;
@@ -34,31 +35,31 @@ pub use cursor::{Cursor, CursorStore};
 
 use self::{
     block_history::BlockHistory,
-    recent::{RecentDeposits, confirmed_payments, finalized_after, is_finalized, seen_on_chain},
+    recent::{RecentDeposits, finalized_after, seen_on_chain},
+    reorgs::VerifiedBlocks,
     skipped::{MAX_SKIPPED, Skipped},
 };
 use crate::{
-    Bus, ChainNodes, CommandError, Request,
+    Bus, ChainNodes, CommandError, Request, ScanStatus,
     lookup::confirmations,
     reasons,
-    worker::{Job, Next, StateReason, StepError, Wakeup, WorkerHandle, after},
+    worker::{
+        self, Job, Next, StateReason, StepError, Wakeup, WorkerHandle, after, with_lag_alert,
+    },
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Command, DepositId, Network, Position, State, TransferId,
-    attestation::AttestedFact,
-    can_credit,
+    Actor, Command, DepositId, Network, Position, Reason, State, can_credit, decide,
     deposit::{BlockRef, Deposit, DepositSeen},
     governance::Role,
-    missing_observers,
 };
-use strongroom_rpc::{AddressIndex, ChainNode, IncomingPayment, NodeError, ScannedBlock};
+use strongroom_rpc::{
+    BlockReader, ChainNode, IncomingPayment, NodeError, NodePool, ScannedBlock, TraceGap,
+};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The maximum number of blocks that one step reads.
-const MAX_BLOCKS_PER_STEP: u32 = 50;
 /// After this time, a step reads no further block. Otherwise the blocks of a slow node would reach the step's time
 /// limit, and each step would read the same ones again.
 const MAX_READING_TIME: Duration = Duration::from_mins(1);
@@ -67,6 +68,12 @@ const MAX_PARALLEL_COMMANDS: usize = 32;
 /// A block is skipped after so many failures in a row, which take 20 seconds or more. Many nodes are
 /// behind for some seconds.
 const MAX_FAILURES: u32 = 8;
+/// After so many failed steps in a row, each further one tries another node.
+const FAILURES_BEFORE_FAILOVER: u32 = 3;
+/// An alert opens with so many untraced blocks. A stranger can cause a few.
+const UNTRACED_ALERT_COUNT: usize = 10;
+/// Retries of skipped blocks get at most one part in this many of the job's time.
+const RETRY_TIME_DIVISOR: u32 = 5;
 /// How often the job checks whether an operator has requested a rescan.
 const RESCAN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -86,7 +93,7 @@ pub struct Blocks {
 
 /// What the job remembers of a network's chain.
 pub struct ChainScratch {
-    index: AddressIndex,
+    block_reader: Arc<BlockReader>,
     /// The last blocks that were read.
     block_history: BlockHistory,
     skipped: Skipped,
@@ -94,8 +101,17 @@ pub struct ChainScratch {
     failures: u32,
     /// The deposits that a reorg can still undo.
     recent: RecentDeposits,
+    verified: VerifiedBlocks,
+    /// The number of steps in a row that failed although the node returned its tip.
+    failed_steps: u32,
+    /// Whether the last step succeeded, but left work to do.
+    is_catching_up: bool,
+    /// The node's error if it doesn't support traces.
+    trace_error: Option<NodeError>,
     /// The tip at which nothing was left to do.
     finished_tip: Option<BlockRef>,
+    /// The earliest time to retry a skipped block.
+    next_retry: Instant,
     /// When to check for a requested rescan.
     next_rescan_poll: Instant,
 }
@@ -120,13 +136,54 @@ impl Job for Blocks {
         network: &Network,
         scratch: &mut Option<ChainScratch>,
     ) -> Result<Next, StepError> {
-        let Some(node) = self.nodes.node(*network) else { return Ok(Next::Done) };
-        let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
+        let Some(pool) = self.nodes.pool(*network) else { return Ok(Next::Done) };
         // No network is ever set aside, because a human may repair the node at any time.
-        match reader.step(scratch).await {
+        let result = match self.scan(*network, pool, scratch).await {
             Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
             result => result,
+        };
+        match self.nodes.scan_status(*network) {
+            Some(ScanStatus { blocks_behind, behind_since: Some(since) })
+                if since.elapsed() >= self.nodes.max_scan_lag =>
+            {
+                with_lag_alert(result, *network, blocks_behind, self.bus.now())
+            }
+            _ => result,
         }
+    }
+}
+
+impl Blocks {
+    /// Runs one step on one node, and fails over if steps keep failing.
+    async fn scan(
+        &self,
+        network: Network,
+        pool: &NodePool,
+        scratch: &mut Option<ChainScratch>,
+    ) -> Result<Next, StepError> {
+        let tip = match pool.poll_tip().await {
+            Err(error @ NodeError::WrongChain { .. }) => {
+                let reason = reasons::node_on_wrong_chain(network).with_diagnostic(error);
+                let wait = StateReason::new(reason).until(after(self.bus.now(), self.interval));
+                return Ok(Next::Wait(wait.alert(Role::Administrator)));
+            }
+            tip => tip?,
+        };
+        let reader = Reader { blocks: self, network, pool, node: pool.active().as_ref() };
+        let scratch = match scratch {
+            Some(scratch) => scratch,
+            None => scratch.insert(reader.restore_memory().await?),
+        };
+        let result = reader.step(scratch, &tip).await;
+        let next = scratch.block_history.next();
+        self.nodes.set_blocks_behind(network, tip.height.saturating_add(1).saturating_sub(next));
+        scratch.is_catching_up = result == Ok(Next::Continue);
+        scratch.failed_steps =
+            if result.is_ok() { 0 } else { scratch.failed_steps.saturating_add(1) };
+        if scratch.failed_steps >= FAILURES_BEFORE_FAILOVER {
+            pool.fail_over(next.saturating_sub(1)).await;
+        }
+        result
     }
 }
 
@@ -134,25 +191,15 @@ impl Job for Blocks {
 struct Reader<'a> {
     blocks: &'a Blocks,
     network: Network,
+    pool: &'a NodePool,
+    /// The node that was active when the step began.
     node: &'a dyn ChainNode,
 }
 
-/// Whether a payment at this locator needs no entry: the log has it in a block, may have forgotten it, or moved it itself.
-fn is_recorded(state: &State, network: Network, locator: &str, height: u64) -> bool {
-    let id = DepositId::derive(network, locator);
-    state.has_deposit_in_block(id)
-        || state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(locator)))
-        || state.may_have_pruned(id, network, height)
-}
-
-/// The alert about skipped blocks, if there are any.
-fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<StateReason> {
-    let mut heights = skipped.heights();
-    let count = heights.len();
-    let lowest = heights.next()?;
-    let height = tip.height;
-    let reason = reasons::blocks_skipped(count, lowest, height);
-    Some(StateReason::new(reason).alert(Role::Administrator))
+/// Whether the log lacks this deposit, and would accept it.
+fn is_new(state: &State, network: Network, seen: DepositSeen) -> bool {
+    let command = Command::SeeDeposit { deposit: DepositId::derive(network, &seen.locator), seen };
+    decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
 }
 
 fn chain_changed() -> StepError {
@@ -160,22 +207,8 @@ fn chain_changed() -> StepError {
 }
 
 impl Reader<'_> {
-    async fn step(&self, scratch: &mut Option<ChainScratch>) -> Result<Next, StepError> {
+    async fn step(&self, scratch: &mut ChainScratch, tip: &BlockRef) -> Result<Next, StepError> {
         let Blocks { bus, nodes, worker, interval, .. } = self.blocks;
-        let tip = match self.node.tip().await {
-            Err(error @ NodeError::WrongChain { .. }) => {
-                let wait = StateReason::new(
-                    reasons::node_on_wrong_chain(self.network).with_diagnostic(error),
-                )
-                .until(after(bus.now(), *interval));
-                return Ok(Next::Wait(wait.alert(Role::Administrator)));
-            }
-            tip => tip?,
-        };
-        let scratch = match scratch {
-            Some(scratch) => scratch,
-            None => scratch.insert(self.restore_memory().await?),
-        };
         if scratch.next_rescan_poll <= Instant::now() {
             scratch.next_rescan_poll = Instant::now() + RESCAN_POLL_INTERVAL;
             // New deposits don't wait for a rescan that can't start.
@@ -191,8 +224,14 @@ impl Reader<'_> {
                 scratch.finished_tip = None;
             }
         }
-        if let Some(height) = scratch.skipped.due(bus.now()) {
+        // A retry can take until its timeout, so new blocks come first.
+        let started = Instant::now();
+        if !scratch.is_catching_up
+            && scratch.next_retry <= started
+            && let Some(height) = scratch.skipped.take_due(bus.now())
+        {
             self.read_skipped(scratch, height).await?;
+            scratch.next_retry = started + started.elapsed().saturating_mul(RETRY_TIME_DIVISOR);
         }
         // An observer has found a deposit in this block that the log lacks. Later blocks are read anyway.
         if let Some(height) =
@@ -200,9 +239,10 @@ impl Reader<'_> {
         {
             self.read_skipped(scratch, height).await?;
         }
-        let is_finished = scratch.finished_tip.as_ref() == Some(&tip);
+        let is_finished = scratch.finished_tip.as_ref() == Some(tip);
         if !is_finished {
-            self.step_back_to_the_chain(&mut scratch.block_history, &tip).await?;
+            scratch.finished_tip = None;
+            self.follow_tip(scratch, tip).await?;
             let last =
                 scratch.block_history.last().map(|last| last.height).max(scratch.recent.last());
             if let Some(height) = last.filter(|height| *height > tip.height) {
@@ -213,34 +253,56 @@ impl Reader<'_> {
         }
         // Other jobs count confirmations from the tip, so they learn of it before its blocks are
         // read.
-        if nodes.set_tip(self.network, &tip) {
+        if nodes.set_tip(self.network, tip) {
             worker.notify(Wakeup::Block(self.network));
         }
-        if !is_finished && !self.read(scratch, &tip).await? {
+        if !is_finished && !self.read(scratch, tip).await? {
             return Ok(Next::Continue);
         }
         if scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
-        let next_block = || StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)));
-        let wait = skipped_blocks_alert(&scratch.skipped, &tip).unwrap_or_else(next_block);
+        let wait = match self.alert_reason(scratch, tip) {
+            Some(reason) => StateReason::new(reason).alert(Role::Administrator),
+            None => StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1))),
+        };
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
+    }
+
+    /// Returns the most urgent problem of a scan that has reached the tip.
+    fn alert_reason(&self, scratch: &ChainScratch, tip: &BlockRef) -> Option<Reason> {
+        let ChainScratch { skipped, trace_error, .. } = scratch;
+        if let Some(threshold) = self.pool.stalled_for() {
+            return Some(worker::reasons::chain_tip_stalled(self.network, tip.height, threshold));
+        }
+        if let Some(lowest) = skipped.unreadable().next() {
+            return Some(reasons::blocks_skipped(skipped.unreadable().len(), lowest, tip.height));
+        }
+        if let Some(error) = trace_error {
+            return Some(reasons::node_cannot_trace(self.network).with_diagnostic(error));
+        }
+        let count = skipped.untraced_count();
+        (count >= UNTRACED_ALERT_COUNT).then(|| reasons::blocks_untraced(self.network, count))
     }
 
     /// Handles undone deposits, a limited number of new blocks, and deposits with enough
     /// confirmations. Returns whether nothing is left to do at this tip.
     async fn read(&self, scratch: &mut ChainScratch, tip: &BlockRef) -> Result<bool, StepError> {
-        self.check_payments(tip).await?;
-        self.reverse_replaced_deposits(&mut scratch.recent, tip).await?;
+        let are_all_checked = self.check_watched_blocks(scratch, tip).await?;
         let before = scratch.block_history.last().cloned();
-        let are_all_read = self.read_blocks(scratch, tip).await?;
-        self.credit(&mut scratch.recent, tip).await?;
+        let are_all_read = self.read_blocks(scratch, tip).await;
+        let has_advanced = scratch.block_history.last() != before.as_ref();
         // The log has the deposits now. After a crash before this, the blocks are read again.
-        if scratch.block_history.last() != before.as_ref() {
+        if has_advanced {
             self.try_save_cursor(scratch).await;
         }
-        scratch.finished_tip = are_all_read.then(|| tip.clone());
-        Ok(are_all_read)
+        // Also after an error, because a rate-limited node may fail every batch.
+        if has_advanced || are_all_read.is_ok() {
+            self.credit(scratch, tip, has_advanced && are_all_read == Ok(true)).await?;
+        }
+        let is_finished = are_all_read? && are_all_checked;
+        scratch.finished_tip = is_finished.then(|| tip.clone());
+        Ok(is_finished)
     }
 
     /// Restores the job's memory from the cursor and the log's state, after a start of the server.
@@ -256,13 +318,18 @@ impl Reader<'_> {
         let block_history = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
         let block_history = block_history.unwrap_or_else(|| BlockHistory::from_birth(birth));
         Ok(ChainScratch {
-            index: AddressIndex::new(self.network),
+            block_reader: Arc::new(BlockReader::new(self.network)),
             // The chain may have changed while the server was down.
             recent: self.recent_deposits(&block_history),
             block_history,
             skipped,
             failures: 0,
+            verified: VerifiedBlocks::default(),
+            failed_steps: 0,
+            is_catching_up: false,
+            trace_error: None,
             finished_tip: None,
+            next_retry: Instant::now(),
             next_rescan_poll: Instant::now(),
         })
     }
@@ -278,7 +345,7 @@ impl Reader<'_> {
 
     /// Moves the cursor back if an operator has requested a rescan. It never moves forward, which would skip deposits.
     async fn start_requested_rescan(&self, scratch: &mut ChainScratch) -> Result<(), StepError> {
-        let Blocks { cursors, nodes, .. } = self.blocks;
+        let cursors = &self.blocks.cursors;
         let network = self.network;
         let birth = self.birth_height();
         // A request below the birth height waits until the server restarts with the lowered one.
@@ -287,22 +354,30 @@ impl Reader<'_> {
             return Ok(());
         };
         if from < scratch.block_history.next() {
-            let mut parent = None;
-            if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
-                let missing = || StepError::Unavailable(reasons::node_lacks_block(network, height));
-                let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
-                parent = Some(BlockRef { height, hash });
-            }
-            nodes.forget_tip(network);
-            scratch.block_history.rewind(from, parent);
-            scratch.recent = self.recent_deposits(&scratch.block_history);
-            scratch.failures = 0;
-            scratch.finished_tip = None;
+            self.rewind(scratch, from).await?;
             tracing::info!(%network, from, "rescanning for deposits");
         }
         // After a crash between these two, the rescan starts again.
         self.save_cursor(scratch).await?;
         cursors.clear_rescan(network, from).await
+    }
+
+    /// Continues the scan at `from`, and watches the deposits from there on again.
+    async fn rewind(&self, scratch: &mut ChainScratch, from: u64) -> Result<(), StepError> {
+        let mut parent = None;
+        if let Some(height) = from.checked_sub(1).filter(|height| *height >= self.birth_height()) {
+            let missing =
+                || StepError::Unavailable(reasons::node_lacks_block(self.network, height));
+            let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
+            parent = Some(BlockRef { height, hash });
+        }
+        // Reconciliation waits until the scan is back at the tip.
+        self.blocks.nodes.forget_tip(self.network);
+        scratch.block_history.rewind(from, parent);
+        scratch.recent = self.recent_deposits(&scratch.block_history);
+        scratch.failures = 0;
+        scratch.finished_tip = None;
+        Ok(())
     }
 
     const fn bus(&self) -> &Bus {
@@ -342,70 +417,9 @@ impl Reader<'_> {
         }
     }
 
-    /// Reverses every deposit whose block the chain has replaced.
-    async fn reverse_replaced_deposits(
-        &self,
-        recent: &mut RecentDeposits,
-        tip: &BlockRef,
-    ) -> Result<(), StepError> {
-        for height in recent.heights(tip.height) {
-            let hash = self.node.block_hash(height).await?.ok_or_else(chain_changed)?;
-            for id in self.bus().read(|state| recent.in_replaced_block(state, height, &hash)) {
-                self.reverse(id).await?;
-            }
-        }
-        self.bus().read(|state| recent.prune(state, self.network, tip.height));
-        Ok(())
-    }
-
-    /// Records which confirmed payments the chain has undone, and which are finalized.
-    async fn check_payments(&self, tip: &BlockRef) -> Result<(), StepError> {
-        let (payments, depth) = self.bus().read(|state| {
-            (confirmed_payments(state, self.network), finalized_after(state, self.network))
-        });
-        let mut commands = Vec::new();
-        for (height, transfers) in payments.range(..=tip.height) {
-            let is_finalized = is_finalized(*height, tip.height, depth);
-            let is_observed = |transfer: TransferId| {
-                self.bus().read(|state| missing_observers(state, AttestedFact::Paid(transfer)) == 0)
-            };
-            // While observers are away, many old payments wait for them. The node isn't asked about each again.
-            if is_finalized && !transfers.iter().any(|(transfer, _)| is_observed(*transfer)) {
-                continue;
-            }
-            let hash = self.node.block_hash(*height).await?.ok_or_else(chain_changed)?;
-            for (transfer, block) in transfers {
-                let transfer = *transfer;
-                if *block != hash {
-                    tracing::warn!(network = %self.network, %transfer, "a reorg undid it");
-                    commands.push((transfer.0, Command::RevertTransfer { transfer }));
-                } else if is_finalized && is_observed(transfer) {
-                    commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
-                }
-            }
-        }
-        self.record_all(commands).await
-    }
-
     async fn reverse(&self, id: DepositId) -> Result<(), StepError> {
         tracing::warn!(network = %self.network, deposit = %id, "a reorg undid a deposit");
         self.record(id.0, Command::RevertDeposit { deposit: id }).await.map(|_| ())
-    }
-
-    /// Forgets the blocks that the chain has replaced. Those above the tip stay: a node that is behind has
-    /// replaced none.
-    async fn step_back_to_the_chain(
-        &self,
-        block_history: &mut BlockHistory,
-        tip: &BlockRef,
-    ) -> Result<(), StepError> {
-        while let Some(BlockRef { height, hash }) = block_history.last_up_to(tip.height).cloned() {
-            if self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)? == hash {
-                break;
-            }
-            block_history.step_back_from(height);
-        }
-        Ok(())
     }
 
     /// Reads blocks up to the tip or the end of a batch. Returns whether all were read or skipped.
@@ -414,23 +428,26 @@ impl Reader<'_> {
         scratch: &mut ChainScratch,
         tip: &BlockRef,
     ) -> Result<bool, StepError> {
-        self.bus().read(|state| scratch.index.refresh(state));
-        if scratch.index.is_empty() && scratch.block_history.next() <= tip.height {
+        let block_reader = Arc::clone(&scratch.block_reader);
+        self.bus().read(|state| block_reader.index().refresh(state));
+        if block_reader.index().is_empty() && scratch.block_history.next() <= tip.height {
             // The tip is older than the first address: it can't have received a payment yet.
             scratch.block_history.push(tip.clone());
         }
         let started = Instant::now();
-        for _ in 0..MAX_BLOCKS_PER_STEP {
-            let height = scratch.block_history.next();
-            if height > tip.height || started.elapsed() >= MAX_READING_TIME {
-                break;
-            }
-            match self.read_block(height, &mut scratch.index).await {
+        let depth = self.bus().read(|state| finalized_after(state, self.network));
+        let heights = scratch.block_history.next()..=tip.height;
+        let mut blocks = block_reader.read_batch(self.bus(), self.node, heights);
+        while started.elapsed() < MAX_READING_TIME
+            && let Some((height, block)) = blocks.next().await
+        {
+            match block.map_err(StepError::from).and_then(|block| block.ok_or_else(chain_changed)) {
                 Ok(block) if !scratch.block_history.continues(height, block.previous.as_ref()) => {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
                     self.record_block(scratch, &block).await?;
+                    scratch.verified.insert(block.at.clone(), depth);
                     scratch.block_history.push(block.at);
                 }
                 Err(error) => self.skip(scratch, height, error).await?,
@@ -442,10 +459,12 @@ impl Reader<'_> {
         if are_all_read && !is_tip { Err(chain_changed()) } else { Ok(are_all_read) }
     }
 
-    fn has_new_deposits(&self, block: &ScannedBlock) -> bool {
-        let mut locators = block.arrivals.iter().map(|arrival| &arrival.locator);
+    fn has_new_deposits(&self, block: &ScannedBlock, reader: &BlockReader) -> bool {
         self.bus().read(|state| {
-            locators.any(|locator| !is_recorded(state, self.network, locator, block.at.height))
+            let arrivals = block.arrivals.iter();
+            let mut deposits =
+                arrivals.filter_map(|arrival| reader.index().deposit(state, arrival, &block.at));
+            deposits.any(|seen| is_new(state, self.network, seen))
         })
     }
 
@@ -456,10 +475,22 @@ impl Reader<'_> {
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
-        for id in self.record_deposits(block, &scratch.index).await? {
+        for id in self.record_deposits(block, &scratch.block_reader).await? {
             scratch.recent.insert(block.at.height, id);
         }
-        scratch.skipped.remove(block.at.height);
+        let height = block.at.height;
+        if let Some(error) = block.trace_failure() {
+            tracing::warn!(network = %self.network, height, %error, "can't trace a block");
+            scratch.skipped.add_untraced(height, self.bus().now());
+        } else {
+            scratch.skipped.remove(height);
+        }
+        // A complete block doesn't prove that the node can trace, because an empty one needs no trace.
+        if let Some(TraceGap::Unsupported(error)) = &block.trace_gap {
+            scratch.trace_error = Some(error.clone());
+        } else if scratch.skipped.untraced_count() == 0 {
+            scratch.trace_error = None;
+        }
         Ok(())
     }
 
@@ -472,66 +503,57 @@ impl Reader<'_> {
         error: StepError,
     ) -> Result<(), StepError> {
         scratch.failures = scratch.failures.saturating_add(1);
-        if scratch.failures < MAX_FAILURES || scratch.skipped.unreadable() >= MAX_SKIPPED {
+        if scratch.failures < MAX_FAILURES || scratch.skipped.unreadable().len() >= MAX_SKIPPED {
             return Err(error);
         }
         let hash = self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)?;
         let block = BlockRef { height, hash };
         // The block before it may have been replaced, which only the block itself would show.
-        self.step_back_to_the_chain(&mut scratch.block_history, &block).await?;
+        self.step_back_to_the_chain(scratch, &block).await?;
         if scratch.block_history.next() != height {
             return Err(chain_changed());
         }
         tracing::error!(network = %self.network, height, %error, "a block is skipped for now");
-        scratch.skipped.fail(height, self.bus().now());
+        scratch.skipped.add_unreadable(height, self.bus().now());
         scratch.block_history.push(block);
         Ok(())
     }
 
-    /// Tries to read a block that was skipped. Reconciliation may have compared the log with the chain meanwhile, and
-    /// recorded what the block paid to us as a discrepancy. A comparison that runs now may do so, too.
+    /// Reads a block again that was skipped, untraced, or reported by an observer.
     async fn read_skipped(&self, scratch: &mut ChainScratch, height: u64) -> Result<(), StepError> {
-        let nodes = &self.blocks.nodes;
-        match self.read_block(height, &mut scratch.index).await {
-            Ok(block) => {
-                // Otherwise an observer could stop all comparisons, by reporting the same block again and again.
-                if self.has_new_deposits(&block) {
-                    // No comparison begins before this step has also credited the deposits.
-                    nodes.forget_tip(self.network);
-                }
-                self.record_block(scratch, &block).await?;
-                self.try_save_cursor(scratch).await;
-                // Its deposits may have enough confirmations already.
-                scratch.finished_tip = None;
-            }
+        let block = match scratch
+            .block_reader
+            .read_from_any_node(self.bus(), self.pool, height)
+            .await
+        {
+            Ok(Some(block)) => block,
+            Ok(None) => return Ok(()),
             Err(error) => {
                 tracing::warn!(network = %self.network, height, %error, "a block still can't be read");
-                // A block that an observer reported isn't skipped, because that could use up the room for others.
-                if scratch.skipped.heights().any(|skipped| skipped == height) {
-                    scratch.skipped.fail(height, self.bus().now());
-                }
+                return Ok(());
             }
+        };
+        // No comparison begins before this step has also credited the deposits. Without the condition,
+        // an observer could stop all comparisons by reporting the same block again and again.
+        if self.has_new_deposits(&block, &scratch.block_reader) {
+            self.blocks.nodes.forget_tip(self.network);
         }
+        // Its deposits may have enough confirmations already.
+        scratch.finished_tip = None;
+        self.record_block(scratch, &block).await?;
+        self.try_save_cursor(scratch).await;
         Ok(())
-    }
-
-    async fn read_block(
-        &self,
-        height: u64,
-        index: &mut AddressIndex,
-    ) -> Result<ScannedBlock, StepError> {
-        index.read_block(self.bus(), self.node, height).await?.ok_or_else(chain_changed)
     }
 
     /// Records what a block pays to us, and returns the recorded deposits.
     async fn record_deposits(
         &self,
         block: &ScannedBlock,
-        index: &AddressIndex,
+        reader: &BlockReader,
     ) -> Result<Vec<DepositId>, StepError> {
         let arrivals = block.arrivals.iter();
         let seeing: Vec<_> =
-            arrivals.map(|arrival| self.record_deposit(arrival, &block.at, index)).collect();
+            arrivals.map(|arrival| self.record_deposit(arrival, &block.at, reader)).collect();
         let seen: Vec<_> =
             stream::iter(seeing).buffered(MAX_PARALLEL_COMMANDS).try_collect().await?;
         Ok(seen.into_iter().flatten().collect())
@@ -542,10 +564,10 @@ impl Reader<'_> {
         &self,
         arrival: &IncomingPayment,
         at: &BlockRef,
-        index: &AddressIndex,
+        reader: &BlockReader,
     ) -> Result<Option<DepositId>, StepError> {
         let IncomingPayment { asset, locator, .. } = arrival;
-        let Some(seen) = self.bus().read(|state| index.deposit(state, arrival, at)) else {
+        let Some(seen) = self.bus().read(|state| reader.index().deposit(state, arrival, at)) else {
             return Ok(None);
         };
         let id = DepositId::derive(self.network, locator);
@@ -584,17 +606,25 @@ impl Reader<'_> {
         Ok(is_accepted.then_some(id))
     }
 
-    /// Credits the deposits that have enough confirmations at this tip.
-    async fn credit(&self, recent: &mut RecentDeposits, tip: &BlockRef) -> Result<(), StepError> {
+    /// Credits the deposits that have enough confirmations at this tip. `is_tip_fresh` means that
+    /// its block was just read.
+    async fn credit(
+        &self,
+        scratch: &ChainScratch,
+        tip: &BlockRef,
+        is_tip_fresh: bool,
+    ) -> Result<(), StepError> {
         let Some(required) = self.bus().read(|state| confirmations(state, self.network)) else {
             return Ok(());
         };
-        let due = self.bus().read(|state| recent.due(state, tip.height, required));
+        let due = self
+            .bus()
+            .read(|state| scratch.recent.due(state, &scratch.verified, tip.height, required));
         if due.is_empty() {
             return Ok(());
         }
         // Confirmations were counted from this tip, so it must still be on the chain.
-        if self.node.block_hash(tip.height).await?.as_ref() != Some(&tip.hash) {
+        if !is_tip_fresh && self.node.block_hash(tip.height).await?.as_ref() != Some(&tip.hash) {
             return Err(chain_changed());
         }
         let commands = due.into_iter().map(|(deposit, confirmations)| {

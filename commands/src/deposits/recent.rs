@@ -1,9 +1,12 @@
 //! Deposits and payments that a reorg can still undo, by the height of their block.
 //! Computed from the log's state at each start.
 
+use super::reorgs::VerifiedBlocks;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, DepositId, Network, State, TransferId, deposit::Deposit, transfer::Transfer,
+    DepositId, Network, State, TransferId,
+    deposit::{BlockRef, Deposit},
+    transfer::Transfer,
 };
 
 /// The watched deposits of one network, by height.
@@ -16,8 +19,9 @@ impl RecentDeposits {
     pub(super) fn from_state(state: &State, network: Network, last: u64) -> Self {
         let mut recent = Self::default();
         let depth = finalized_after(state, network);
+        let is_final = |block: &BlockRef| is_finalized(block.height, last, depth);
         for (id, deposit) in &state.deposits {
-            let Some(height) = watched_height(deposit, last, depth) else { continue };
+            let Some(height) = watched_height(deposit, is_final) else { continue };
             if deposit.seen().and_then(|seen| state.network_of(seen.wallet)) == Some(network) {
                 recent.insert(height, *id);
             }
@@ -34,41 +38,37 @@ impl RecentDeposits {
         self.0.last_key_value().map(|(height, _)| *height)
     }
 
-    /// Heights with deposits, up to the tip.
-    pub(super) fn heights(&self, tip: u64) -> Vec<u64> {
-        self.0.range(..=tip).map(|(height, _)| *height).collect()
+    /// The deposits by the block in which the log has them.
+    pub(super) fn blocks(&self, state: &State) -> BTreeMap<BlockRef, BTreeSet<DepositId>> {
+        let mut blocks: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for id in self.0.values().flatten() {
+            if let Some(seen) = state.deposits.get(id).and_then(seen_on_chain) {
+                blocks.entry(seen.block.clone()).or_default().insert(*id);
+            }
+        }
+        blocks
     }
 
-    /// Forgets deposits that needn't be watched any more.
-    pub(super) fn prune(&mut self, state: &State, network: Network, tip: u64) {
-        let depth = finalized_after(state, network);
+    /// Removes the deposits that were reverted, or that are credited and in a final block.
+    pub(super) fn prune(&mut self, state: &State, is_final: impl Fn(&BlockRef) -> bool) {
         self.0.retain(|height, ids| {
             ids.retain(|id| {
                 let deposit = state.deposits.get(id);
-                deposit.and_then(|deposit| watched_height(deposit, tip, depth)) == Some(*height)
+                deposit.and_then(|deposit| watched_height(deposit, &is_final)) == Some(*height)
             });
             !ids.is_empty()
         });
     }
 
-    /// Deposits at this height whose block isn't on the chain any more.
-    pub(super) fn in_replaced_block(
-        &self,
-        state: &State,
-        height: u64,
-        hash: &BlockHash,
-    ) -> Vec<DepositId> {
-        let ids = self.0.get(&height).into_iter().flatten().copied();
-        let is_elsewhere = |id: &DepositId| {
-            let block = state.deposits.get(id).and_then(seen_on_chain).map(|seen| &seen.block);
-            block.is_some_and(|block| block.height == height && block.hash != *hash)
-        };
-        ids.filter(is_elsewhere).collect()
-    }
-
     /// Deposits that are not credited but have enough confirmations at this tip, and how many each has.
     /// The policy requires `required`.
-    pub(super) fn due(&self, state: &State, tip: u64, required: u32) -> Vec<(DepositId, u32)> {
+    pub(super) fn due(
+        &self,
+        state: &State,
+        verified: &VerifiedBlocks,
+        tip: u64,
+        required: u32,
+    ) -> Vec<(DepositId, u32)> {
         let mut due = Vec::new();
         for (height, ids) in self.0.range(..=tip) {
             let blocks = tip.saturating_sub(*height).saturating_add(1);
@@ -79,7 +79,7 @@ impl RecentDeposits {
             // The job `screenings` credits what waits for compliance.
             let is_due = |id: &&DepositId| {
                 let Some(Deposit::Confirming(seen)) = state.deposits.get(id) else { return false };
-                seen.required(required) <= confirmations
+                seen.required(required) <= confirmations && verified.contains(&seen.block)
             };
             due.extend(ids.iter().filter(is_due).map(|id| (*id, confirmations)));
         }
@@ -98,15 +98,12 @@ pub(super) fn seen_on_chain(deposit: &Deposit) -> Option<&strongroom_domain::dep
 }
 
 /// The height of a deposit's block. `None` if the deposit is finalized or undone, and needn't be watched.
-fn watched_height(deposit: &Deposit, tip: u64, depth: u64) -> Option<u64> {
+fn watched_height(deposit: &Deposit, is_final: impl Fn(&BlockRef) -> bool) -> Option<u64> {
     match deposit {
         Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } => {
             Some(seen.block.height)
         }
-        Deposit::Credited(seen) => {
-            let height = seen.block.height;
-            (!is_finalized(height, tip, depth)).then_some(height)
-        }
+        Deposit::Credited(seen) => (!is_final(&seen.block)).then_some(seen.block.height),
         Deposit::Unknown | Deposit::Reverted(_) | Deposit::Finalized => None,
     }
 }
@@ -122,20 +119,19 @@ pub(super) const fn is_finalized(height: u64, tip: u64, depth: u64) -> bool {
     tip >= height && tip.saturating_sub(height).saturating_add(1) >= depth
 }
 
-/// Confirmed payments that are not finalized, by the height of their block, with that block's hash.
+/// Confirmed payments that are not finalized, by their block.
 pub(super) fn confirmed_payments(
     state: &State,
     network: Network,
-) -> BTreeMap<u64, Vec<(TransferId, BlockHash)>> {
-    let mut payments: BTreeMap<u64, Vec<_>> = BTreeMap::new();
+) -> BTreeMap<BlockRef, Vec<TransferId>> {
+    let mut payments: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for id in &state.open_transfers {
         // The members of a batch are undone and finalized together with it.
         if let Some(transfer @ Transfer::Confirmed(payment)) = state.transfers.get(id)
             && transfer.batch().is_none()
             && payment.attempts.request.intent.network() == network
         {
-            let block = &payment.confirmed.block;
-            payments.entry(block.height).or_default().push((*id, block.hash.clone()));
+            payments.entry(payment.confirmed.block.clone()).or_default().push(*id);
         }
     }
     payments

@@ -1,72 +1,101 @@
-//! Blocks that are read later, so that none of them stops a network: those that the node can't give, although it gives
-//! others, and disputed ones. A disputed block has a deposit that reconciliation may have found first, as a discrepancy
-//! between the log and the chain. Until users have decided about the discrepancy, the domain refuses the deposit,
-//! because it could be credited twice.
+//! Blocks that are read again later, so that none of them stops a network: *unreadable* ones, which
+//! the node can't serve, and *untraced* ones, which were recorded without the payments that
+//! contracts made in them.
 
 use crate::worker::after;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_domain::Timestamp;
 
-/// The most unreadable blocks that are skipped. With more, the server waits until the node is repaired.
+/// The maximum number of unreadable blocks. With more, the server waits until the node is repaired.
 pub(super) const MAX_SKIPPED: usize = 100;
-/// How often a block is tried again.
+/// The maximum number of untraced blocks. Older ones are left to reconciliation.
+pub(super) const MAX_UNTRACED: usize = 1_000;
+/// How often a block is retried.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
-/// The time after which reconciliation doesn't wait for a block any more. What it paid to us then appears as a
-/// discrepancy.
-const MAX_RECONCILIATION_DELAY: Duration = Duration::from_hours(1);
+/// A trace is first retried sooner, because a full node of a fast chain quickly prunes the state.
+const FIRST_TRACE_RETRY: Duration = Duration::from_secs(5);
+/// How long a trace is retried. An attacker can make a block too expensive to ever trace.
+const UNTRACED_LIFETIME: Duration = Duration::from_hours(1);
+/// How long reconciliation waits for an unreadable block.
+const UNREADABLE_GRACE: Duration = Duration::from_hours(1);
+/// How long it waits for a trace. Must be well below [`UNTRACED_LIFETIME`].
+const UNTRACED_GRACE: Duration = Duration::from_mins(5);
 
-/// The skipped blocks, by height.
+/// The blocks to read again, by height.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Skipped(BTreeMap<u64, Retries>);
+#[serde(deny_unknown_fields)]
+pub struct Skipped {
+    unreadable: BTreeMap<u64, Retries>,
+    untraced: BTreeMap<u64, Retries>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Retries {
-    first: Timestamp,
-    last: Timestamp,
+    first_failure: Timestamp,
+    next: Timestamp,
 }
 
 impl Skipped {
-    /// Notes that a block couldn't be read now.
-    pub(super) fn fail(&mut self, height: u64, now: Timestamp) {
-        self.note(height, now);
+    /// Adds a block that couldn't be read.
+    pub(super) fn add_unreadable(&mut self, height: u64, now: Timestamp) {
+        self.untraced.remove(&height);
+        let retries = Retries { first_failure: now, next: after(now, RETRY_INTERVAL) };
+        self.unreadable.entry(height).or_insert(retries);
     }
 
-    fn note(&mut self, height: u64, now: Timestamp) {
-        let first = self.0.get(&height).map_or(now, |tries| tries.first);
-        self.0.insert(height, Retries { first, last: now });
-    }
-
-    /// The number of blocks that the node can't give.
-    pub(super) fn unreadable(&self) -> usize {
-        self.0.len()
+    /// Adds a block that was recorded without its trace.
+    pub(super) fn add_untraced(&mut self, height: u64, now: Timestamp) {
+        self.unreadable.remove(&height);
+        let retries = Retries { first_failure: now, next: after(now, FIRST_TRACE_RETRY) };
+        self.untraced.entry(height).or_insert(retries);
+        // Nodes prune old state first. The lowest block stays, so that reconciliation's wait ends.
+        if self.untraced.len() > MAX_UNTRACED
+            && let Some(old) = self.untraced.keys().nth(1).copied()
+        {
+            self.untraced.remove(&old);
+        }
     }
 
     pub(super) fn remove(&mut self, height: u64) {
-        self.0.remove(&height);
+        self.unreadable.remove(&height);
+        self.untraced.remove(&height);
     }
 
-    /// Drops the blocks below `height`, and returns their heights.
+    /// Drops the unreadable blocks below `height`, and returns their heights.
     pub(super) fn drop_below(&mut self, height: u64) -> Vec<u64> {
-        let kept = self.0.split_off(&height);
-        std::mem::replace(&mut self.0, kept).into_keys().collect()
+        let kept = self.unreadable.split_off(&height);
+        std::mem::replace(&mut self.unreadable, kept).into_keys().collect()
     }
 
-    /// The block whose last try is the oldest, if it must be tried again.
-    pub(super) fn due(&self, now: Timestamp) -> Option<u64> {
-        let (height, tries) = self.0.iter().min_by_key(|(_, tries)| tries.last)?;
-        (after(tries.last, RETRY_INTERVAL) <= now).then_some(*height)
+    /// Returns the block whose retry is most overdue, and schedules the one after it. Also drops
+    /// expired traces.
+    pub(super) fn take_due(&mut self, now: Timestamp) -> Option<u64> {
+        self.untraced.retain(|_, retries| now < after(retries.first_failure, UNTRACED_LIFETIME));
+        let blocks = self.unreadable.iter_mut().chain(&mut self.untraced);
+        let due = blocks.filter(|(_, retries)| retries.next <= now);
+        let (height, retries) = due.min_by_key(|(_, retries)| retries.next)?;
+        retries.next = after(now, RETRY_INTERVAL);
+        Some(*height)
     }
 
-    pub(super) fn heights(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.0.keys().copied()
+    /// The heights of the unreadable blocks, lowest first.
+    pub(super) fn unreadable(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.unreadable.keys().copied()
     }
 
-    /// Whether reconciliation needn't wait for skipped blocks any more. The delay counts from the oldest one, because a
-    /// new unreadable block every hour would otherwise postpone comparisons forever.
+    pub(super) fn untraced_count(&self) -> usize {
+        self.untraced.len()
+    }
+
+    /// Whether reconciliation needn't wait for these blocks any more. The delay counts from the
+    /// oldest one, because a steady supply of new ones would otherwise postpone it forever.
     pub(super) fn allow_reconciliation(&self, now: Timestamp) -> bool {
-        let oldest = self.0.values().map(|tries| tries.first).min();
-        oldest.is_none_or(|first| after(first, MAX_RECONCILIATION_DELAY) <= now)
+        let kinds = [(&self.unreadable, UNREADABLE_GRACE), (&self.untraced, UNTRACED_GRACE)];
+        kinds.into_iter().all(|(blocks, grace)| {
+            let oldest = blocks.values().map(|retries| retries.first_failure).min();
+            oldest.is_none_or(|first| after(first, grace) <= now)
+        })
     }
 }

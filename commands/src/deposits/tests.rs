@@ -4,6 +4,7 @@
 use super::{
     Skipped,
     block_history::{BlockHistory, MAX_BLOCKS},
+    skipped::MAX_UNTRACED,
 };
 use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
 
@@ -90,8 +91,8 @@ fn a_block_continues_only_its_parent() {
 fn new_unreadable_blocks_do_not_postpone_reconciliation() {
     let minute = |minutes: u64| Timestamp::EPOCH.plus_seconds(minutes * 60);
     let mut skipped = Skipped::default();
-    skipped.fail(11, minute(0));
-    skipped.fail(12, minute(50));
+    skipped.add_unreadable(11, minute(0));
+    skipped.add_unreadable(12, minute(50));
     assert!(!skipped.allow_reconciliation(minute(59)));
     assert!(skipped.allow_reconciliation(minute(60)));
 }
@@ -122,8 +123,32 @@ fn a_rescan_begins_at_its_height_or_after_a_known_block() {
 fn skipped_blocks_below_the_birth_height_are_dropped() {
     let mut skipped = Skipped::default();
     for height in [4, 5] {
-        skipped.fail(height, strongroom_domain::Timestamp::EPOCH);
+        skipped.add_unreadable(height, strongroom_domain::Timestamp::EPOCH);
     }
     assert_eq!(skipped.drop_below(5), [4]);
-    assert_eq!(skipped.heights().collect::<Vec<_>>(), [5]);
+    assert_eq!(skipped.unreadable().collect::<Vec<_>>(), [5]);
+}
+
+#[test]
+fn a_trace_is_retried_for_an_hour() {
+    let second = |seconds: u64| Timestamp::EPOCH.plus_seconds(seconds);
+    let mut skipped = Skipped::default();
+    skipped.add_untraced(7, second(0));
+    assert!(!skipped.allow_reconciliation(second(299)));
+    assert!(skipped.allow_reconciliation(second(300)));
+    for (time, due) in [(4, None), (5, Some(7)), (64, None), (65, Some(7))] {
+        assert_eq!(skipped.take_due(second(time)), due, "{time}");
+        skipped.add_untraced(7, second(time));
+    }
+    assert_eq!(skipped.take_due(second(3_600)), None);
+    assert_eq!(skipped, Skipped::default());
+}
+
+#[test]
+fn untraced_blocks_are_bounded_and_leave_room_for_unreadable_ones() {
+    let mut skipped = Skipped::default();
+    for height in 0..2_000 {
+        skipped.add_untraced(height, Timestamp::EPOCH);
+    }
+    assert_eq!((skipped.untraced_count(), skipped.unreadable().len()), (MAX_UNTRACED, 0));
 }

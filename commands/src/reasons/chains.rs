@@ -12,6 +12,13 @@ strongroom_domain::define_reasons! {
         "the node is at block {tip}, but earlier blocks haven't been scanned ({count} in total, \
          starting at block {lowest})",
         next "Connect a node that has them. Deposits in these blocks are delayed until then";
+    blocks_untraced(network: Network, count: usize) =
+        "the {network} node failed to trace {count} recent blocks, which delays deposits from \
+         contracts",
+        next "Use a node that can trace them, or set `traces = false` under [[nodes]]";
+    node_cannot_trace(network: Network) =
+        "the {network} node doesn't support traces, which delays deposits from contracts",
+        next "Enable the node's tracing API, or set `traces = false` under [[nodes]]";
     chain_changed_during_scan() =
         "the chain changed during the scan";
     node_on_wrong_chain(network: Network) =

@@ -77,7 +77,11 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     let home = ServerHome::new();
     let downloads = Downloads::default();
     let config = node(Arc::clone(&downloads)).await;
-    let take_downloads = || std::mem::take(&mut *downloads.lock().unwrap());
+    let take_downloads = || {
+        let mut heights = std::mem::take(&mut *downloads.lock().unwrap());
+        heights.sort_unstable();
+        heights
+    };
     let run = |words: &[&str]| admin(&[words, &["--config", &home.server_config()]].concat());
     let server = home.serve_with(&config).await;
     until_at_tip(&server).await;
@@ -95,7 +99,7 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     assert!(run(&["rescan", "bitcoin", "--from", "0"]).is_err(), "it has no node");
     assert!(run(&["rescan", "litecoin-regtest", "--from", "109"]).is_err(), "below birth_height");
     run(&["rescan", "litecoin-regtest", "--from", "120"]).unwrap();
-    until("the rescan", async || downloads.lock().unwrap().contains(&TIP)).await;
+    until("the rescan", async || downloads.lock().unwrap().len() >= (120..=TIP).count()).await;
     assert_eq!(take_downloads(), (120..=TIP).collect::<Vec<_>>());
     server.stop().await;
 }

@@ -31,16 +31,24 @@ groups:
           summary: 'A human has to do something about {{ $labels.task }}.'
           action: The page /security says what, and who can do it.
       - alert: StrongroomChainStandsStill
-        # Compares two heights. `delta` would also be 0 just after Prometheus has begun to scrape.
-        expr: >-
-          max by (network) (strongroom_chain_height{network=~"bitcoin|bitcoin-cash|litecoin"})
-            == max by (network) (strongroom_chain_height offset 4h)
-          or max by (network) (strongroom_chain_height{network!~"bitcoin.*|litecoin.*|lightning.*|.*(dev|regtest)"})
-            == max by (network) (strongroom_chain_height offset 30m)
+        expr: max by (network) (strongroom_chain_stalled) > 0 # `stall_after_s` under [[nodes]] sets the threshold.
         labels: {severity: page}
         annotations:
           summary: 'The node of {{ $labels.network }} has no new block, so nothing confirms.'
           action: Look whether the node has lost its peers.
+      - alert: StrongroomScannerBehind
+        expr: max by (network) (strongroom_scan_blocks_behind) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: 'The deposit scan of {{ $labels.network }} is {{ $value }} blocks behind.'
+          action: Unless the gap is shrinking, use a faster node or raise its rate limit.
+      - alert: StrongroomNodeFailover
+        expr: max by (network) (increase(strongroom_node_failovers_total[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The server has switched to another {{ $labels.network }} node.'
+          action: Run `strongroom-server check`, and repair the node that failed.
       - alert: StrongroomFailsRequests
         expr: sum(rate(strongroom_http_responses_total{status=~"5.."}[5m])) / sum(rate(strongroom_http_responses_total[5m])) > 0.1
         for: 10m

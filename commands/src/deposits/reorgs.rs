@@ -1,0 +1,190 @@
+//! Detects reorgs, reverts what they undid, and finalizes the transfers that they no longer can.
+//!
+//! A block's hash commits to its ancestors. So while the previous tip is still on the chain, every
+//! block that was verified under it is too, and a new tip costs one request however many blocks are
+//! watched. A watched block is looked up only after a start or a reorg, and once more when it is
+//! finalized, in case a load balancer mixed the responses of two forks.
+
+use super::{
+    ChainScratch, Reader,
+    block_history::MAX_BLOCKS,
+    chain_changed,
+    recent::{confirmed_payments, finalized_after, is_finalized},
+};
+use crate::worker::StepError;
+use futures::{StreamExt as _, stream};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    BlockHash, Command, TransferId, attestation::AttestedFact, deposit::BlockRef, missing_observers,
+};
+
+/// The maximum number of watched blocks that one step looks up, so that new blocks don't wait.
+const MAX_LOOKUPS_PER_STEP: usize = 64;
+const MAX_PARALLEL_LOOKUPS: usize = 8;
+
+/// The watched blocks that are known to be on the chain.
+#[derive(Default)]
+pub(super) struct VerifiedBlocks {
+    /// The tip of which they are ancestors.
+    tip: Option<BlockRef>,
+    /// Whether each block was already finalized when the node returned it.
+    blocks: BTreeMap<BlockRef, bool>,
+}
+
+impl VerifiedBlocks {
+    /// Records a block that the node has just returned. `depth` is the policy's `finalized_after`.
+    pub(super) fn insert(&mut self, block: BlockRef, depth: u64) {
+        let is_final = self.is_deep(&block, depth);
+        self.blocks.insert(block, is_final);
+    }
+
+    pub(super) fn contains(&self, block: &BlockRef) -> bool {
+        self.blocks.contains_key(block)
+    }
+
+    /// Whether the block is finalized, and was verified after that.
+    pub(super) fn is_final(&self, block: &BlockRef, depth: u64) -> bool {
+        self.is_deep(block, depth) && self.blocks.get(block) == Some(&true)
+    }
+
+    fn is_deep(&self, block: &BlockRef, depth: u64) -> bool {
+        self.tip.as_ref().is_some_and(|tip| is_finalized(block.height, tip.height, depth))
+    }
+
+    fn needs_lookup(&self, block: &BlockRef, depth: u64) -> bool {
+        self.blocks.get(block).is_none_or(|was_final| !was_final && self.is_deep(block, depth))
+    }
+}
+
+impl Reader<'_> {
+    /// Discards the scanned and verified blocks that aren't ancestors of `tip`.
+    pub(super) async fn follow_tip(
+        &self,
+        scratch: &mut ChainScratch,
+        tip: &BlockRef,
+    ) -> Result<(), StepError> {
+        // If the scan has reached the previous tip, stepping back checks it.
+        if let Some(previous) = &scratch.verified.tip
+            && scratch.block_history.last() != Some(previous)
+            && !self.is_on_chain(previous, tip).await?
+        {
+            scratch.verified.blocks.clear();
+        }
+        self.step_back_to_the_chain(scratch, tip).await?;
+        if scratch.block_history.last().is_none_or(|last| last.height <= tip.height) {
+            scratch.verified.tip = Some(tip.clone());
+        }
+        Ok(())
+    }
+
+    async fn is_on_chain(&self, block: &BlockRef, tip: &BlockRef) -> Result<bool, StepError> {
+        if block.height >= tip.height {
+            return Ok(block == tip);
+        }
+        let hash = self.node.resolve_block_hash(block.height).await?;
+        Ok(hash.ok_or_else(chain_changed)? == block.hash)
+    }
+
+    /// Discards the scanned blocks that the chain has replaced. Those above the tip stay: a node
+    /// that is behind has replaced none.
+    pub(super) async fn step_back_to_the_chain(
+        &self,
+        scratch: &mut ChainScratch,
+        tip: &BlockRef,
+    ) -> Result<(), StepError> {
+        while let Some(block) = scratch.block_history.last_up_to(tip.height).cloned() {
+            if self.is_on_chain(&block, tip).await? {
+                break;
+            }
+            if scratch.block_history.first() == Some(&block) {
+                // The fork point is unknown. Starting over at the birth height could take weeks.
+                let depth = self.bus().read(|state| finalized_after(state, self.network));
+                let depth = depth.max(u64::try_from(MAX_BLOCKS).unwrap_or_default());
+                let from = block.height.saturating_sub(depth);
+                tracing::warn!(network = %self.network, from, "rescanning after a deep reorg");
+                scratch.verified.blocks.clear();
+                return self.rewind(scratch, from).await;
+            }
+            scratch.block_history.step_back_from(block.height);
+            let next = scratch.block_history.next();
+            scratch.verified.blocks.retain(|block, _| block.height < next);
+        }
+        Ok(())
+    }
+
+    /// Reverts the deposits and transfers in replaced blocks, and finalizes transfers. Returns
+    /// whether all watched blocks were checked.
+    pub(super) async fn check_watched_blocks(
+        &self,
+        scratch: &mut ChainScratch,
+        tip: &BlockRef,
+    ) -> Result<bool, StepError> {
+        let ChainScratch { recent, verified, .. } = scratch;
+        let (deposits, payments, depth) = self.bus().read(|state| {
+            let payments = confirmed_payments(state, self.network);
+            (recent.blocks(state), payments, finalized_after(state, self.network))
+        });
+        verified
+            .blocks
+            .retain(|block, _| deposits.contains_key(block) || payments.contains_key(block));
+        let due: BTreeSet<u64> = (deposits.keys().chain(payments.keys()))
+            .filter(|block| block.height <= tip.height && verified.needs_lookup(block, depth))
+            .map(|block| block.height)
+            .collect();
+        let hashes = self.look_up_hashes(&due).await?;
+        let is_replaced =
+            |block: &BlockRef| hashes.get(&block.height).is_some_and(|hash| *hash != block.hash);
+        verified.blocks.retain(|block, _| !is_replaced(block));
+        for (height, hash) in &hashes {
+            verified.insert(BlockRef { height: *height, hash: hash.clone() }, depth);
+        }
+        let mut commands = Vec::new();
+        for (block, transfers) in payments {
+            for transfer in transfers {
+                if is_replaced(&block) {
+                    tracing::warn!(network = %self.network, %transfer, "a reorg undid a transfer");
+                    commands.push((transfer.0, Command::RevertTransfer { transfer }));
+                } else if verified.is_final(&block, depth) && self.is_attested(transfer) {
+                    commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
+                }
+            }
+        }
+        self.record_all(commands).await?;
+        for (block, ids) in deposits {
+            if is_replaced(&block) {
+                for id in ids {
+                    self.reverse(id).await?;
+                }
+            }
+        }
+        self.bus().read(|state| recent.prune(state, |block| verified.is_final(block, depth)));
+        Ok(hashes.len() == due.len())
+    }
+
+    /// Looks up some of these heights, starting with the highest, which a reorg replaces first.
+    /// Fails only if none succeeds, so that a rate-limited node still makes progress.
+    async fn look_up_hashes(
+        &self,
+        heights: &BTreeSet<u64>,
+    ) -> Result<BTreeMap<u64, BlockHash>, StepError> {
+        let heights: Vec<u64> = heights.iter().rev().take(MAX_LOOKUPS_PER_STEP).copied().collect();
+        let look_up = |height: u64| async move {
+            let hash = self.node.resolve_block_hash(height).await?;
+            Ok::<_, StepError>((height, hash.ok_or_else(chain_changed)?))
+        };
+        let mut lookups = stream::iter(heights).map(look_up).buffered(MAX_PARALLEL_LOOKUPS);
+        let mut hashes = BTreeMap::new();
+        while let Some(lookup) = lookups.next().await {
+            match lookup {
+                Ok((height, hash)) => drop(hashes.insert(height, hash)),
+                Err(error) if hashes.is_empty() => return Err(error),
+                Err(_) => break,
+            }
+        }
+        Ok(hashes)
+    }
+
+    fn is_attested(&self, transfer: TransferId) -> bool {
+        self.bus().read(|state| missing_observers(state, AttestedFact::Paid(transfer)) == 0)
+    }
+}

@@ -2,6 +2,8 @@
 //! outages. The watcher is the server's job that reads blocks. Here it runs inside the test, on a log
 //! in memory. Tests wait for its results, so they don't depend on how long anything takes.
 
+mod budget;
+mod failover;
 mod faults;
 mod odd;
 mod policy;

@@ -7,6 +7,7 @@
 mod ethereum;
 mod families;
 mod stolen_log;
+mod traces;
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

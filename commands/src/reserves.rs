@@ -380,7 +380,7 @@ mod tests {
         let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
         let held = |asset, units| {
             let ledger = Amount::new(units);
-            HeldAsset { asset, ledger, chain: nothing, missing: nothing }
+            HeldAsset { asset, ledger, chain: nothing, missing: nothing, frozen: nothing }
         };
         let assets = vec![held(eth, 900), held(usdc, 50)];
         let reserve = Reserve { network, assets, block: None, signature: None };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{Asset, reserves::Total};
+use strongroom_domain::{Amount, Asset, reserves::Total};
 use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
 
 use crate::{
@@ -45,6 +45,8 @@ pub(super) struct Sealed<'a> {
     pub(super) uncovered: String,
     /// What was in wallets whose keys haven't signed for this proof.
     pub(super) unproven: Vec<Markup>,
+    /// What token issuers had frozen.
+    pub(super) frozen: Vec<Markup>,
 }
 
 /// A proof in this state has been published.
@@ -56,15 +58,17 @@ impl<'a> Sealed<'a> {
         let assets =
             totals.iter().map(|(asset, total)| AssetTotals::proven(*asset, total.held, total.owed));
         let assets: Vec<_> = assets.collect();
-        let unproven = totals.iter().filter(|(_, total)| !total.unproven.is_zero());
+        let nonzero = |part: fn(&Total) -> Amount| -> Vec<Markup> {
+            let totals = totals.iter().filter(|(_, total)| !part(total).is_zero());
+            totals.map(|(asset, total)| full_amount(&context.tokens, part(total), *asset)).collect()
+        };
         Ok(Self {
             row,
             counted: full_time(row.read("opened_at")?),
             entry: context.entry(row.read("closed_entry")?),
             uncovered: uncovered(&assets),
-            unproven: unproven
-                .map(|(asset, total)| full_amount(&context.tokens, total.unproven, *asset))
-                .collect(),
+            unproven: nonzero(|total| total.unproven),
+            frozen: nonzero(|total| total.frozen),
             assets,
         })
     }

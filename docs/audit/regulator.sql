@@ -104,13 +104,14 @@ COMMENT ON COLUMN status.witnessed_at IS 'Until then the witnesses knew of no la
 COMMENT ON COLUMN status.trouble IS 'Why nothing new is read, for example because the log was rewound or forked. Empty if all is well.';
 
 CREATE VIEW positions AS
-SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a.overdraft,
+SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a.frozen, a.overdraft,
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
 FROM projections.accounts a CROSS JOIN log.moment m;
 COMMENT ON VIEW positions IS 'What the institution owes each client.';
 COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-regulator ask-name ACCOUNT` asks the institution for the name.';
 COMMENT ON COLUMN positions.amount IS 'What the client is owed.';
 COMMENT ON COLUMN positions.set_aside IS 'The part of amount that open withdrawals can use.';
+COMMENT ON COLUMN positions.frozen IS 'What the token''s issuer has frozen at the client''s addresses.';
 COMMENT ON COLUMN positions.overdraft IS 'What the client owes the institution, after a blockchain took back a deposit that was spent.';
 COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of all clients together, apart from the institution''s own. Each client has own addresses to pay to.';
 
@@ -171,6 +172,7 @@ COMMENT ON COLUMN reconciliation.closed_by IS 'The user who explained it.';
 CREATE VIEW reserves AS
 SELECT r.epoch, r.state, r.opened_at, r.closed_at, r.closed_by, t.asset, (t.total ->> 'owed')::numeric AS owed,
   (t.total ->> 'held')::numeric AS held, (t.total ->> 'unproven')::numeric AS unproven,
+  coalesce((t.total ->> 'frozen')::numeric, 0) AS frozen,
   trunc((t.total ->> 'held')::numeric / nullif((t.total ->> 'owed')::numeric, 0), 4) AS ratio,
   r.root, r.reason, k.confirmed_by, k.disputes, greatest(r.entry, k.entry) AS entry, m.log_size, m.log_root
 FROM projections.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, total) ON true
@@ -181,6 +183,7 @@ FROM projections.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, 
 COMMENT ON VIEW reserves IS 'Proofs of reserves by asset. `strongroom-replay reserves --epoch` derives one again.';
 COMMENT ON COLUMN reserves.held IS 'What wallets hold for clients whose keys have signed for this proof.';
 COMMENT ON COLUMN reserves.unproven IS 'What wallets hold whose keys have not signed.';
+COMMENT ON COLUMN reserves.frozen IS 'The part of held and unproven that the token''s issuer has frozen.';
 COMMENT ON COLUMN reserves.root IS 'The hash to which every client''s file leads.';
 COMMENT ON COLUMN reserves.confirmed_by IS 'Auditors and regulators who have derived it again from the log.';
 COMMENT ON COLUMN reserves.disputes IS 'How often an auditor or regulator has disputed it. projections.reserve_remarks says why.';

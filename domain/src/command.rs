@@ -9,7 +9,7 @@
 //! proof of reserves.
 
 use crate::{
-    AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
+    AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Reason, SignerId, Timestamp, TransferId, UserId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
@@ -171,6 +171,9 @@ pub enum Command {
     },
     /// Adds the wallet's next address, which the caller has derived from the wallet's key.
     DeriveAddress { wallet: WalletId, derived: AddressDerived },
+    /// Records that a token's issuer has frozen an address, and locks the address's balance of the
+    /// token in its owner's account.
+    FreezeBalance { wallet: WalletId, address: Address, asset: Asset },
     /// Retires the key of a rotated wallet that has nothing left worth sweeping.
     RetireKey { wallet: WalletId },
     /// Sets the label (display name) of a wallet, a signer, a client or an account, without a

@@ -77,6 +77,7 @@ impl Books {
             AccountEvent::HoldPosted(posted) => (posted.asset, &posted.entries),
             AccountEvent::Opened(_)
             | AccountEvent::Restricted(_)
+            | AccountEvent::FrozenChanged(_)
             | AccountEvent::HoldPlaced(_)
             | AccountEvent::HoldRaised(_)
             | AccountEvent::HoldVoided(_)

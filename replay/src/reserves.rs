@@ -397,7 +397,7 @@ fn find_gaps(state: &State, counted: &Counted) -> Vec<WalletGap> {
         let active_wallet = state.wallets.get(id).and_then(|wallet| wallet.active().ok());
         let Some(active_wallet) = active_wallet else { continue };
         for held in reserve.assets.iter().filter(|held| !held.held().is_zero()) {
-            let HeldAsset { asset, chain, missing, ledger: _ } = *held;
+            let HeldAsset { asset, chain, missing, .. } = *held;
             let ledger = active_wallet.funds.total(asset);
             // What is `missing` doesn't count as held. Only the rest of the difference needs an explanation.
             let on_chain = chain.checked_add(missing);

@@ -11,7 +11,7 @@ use strongroom_domain::{
     fact_content,
     governance::UserChange,
     policy::Policy,
-    proposal::{ProposalKind, Subject},
+    proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
 
@@ -115,6 +115,13 @@ impl Application {
             let address =
                 parse_address(self.network_of(hold_deposit.deposit)?, hold_deposit.to.as_str());
             hold_deposit.to = address.map_err(|error| ApiError::Address(format!("to: {error}")))?;
+        }
+        if let Subject::ReleaseFrozenBalance(ReleaseFrozenBalance { address, asset, .. })
+        | Subject::WriteOffFrozenBalance(WriteOffFrozenBalance { address, asset, .. }) =
+            &mut subject
+        {
+            let canonical = parse_address(asset.network(), address.as_str());
+            *address = canonical.map_err(|error| ApiError::Address(format!("address: {error}")))?;
         }
         if let Subject::ConfirmOnChain(confirmation) = &mut subject
             && confirmation.content == Digest::ZERO

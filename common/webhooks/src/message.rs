@@ -89,7 +89,7 @@ impl NewMessage {
             match &posted.cause {
                 Cause::Deposit(id) => ids.insert("deposit".to_owned(), json!(id)),
                 Cause::Transfer(id) => ids.insert("transaction".to_owned(), json!(id)),
-                Cause::BookTransfer { proposal, .. } => {
+                Cause::BookTransfer { proposal, .. } | Cause::WriteOff(proposal) => {
                     ids.insert("proposal".to_owned(), json!(proposal))
                 }
             };

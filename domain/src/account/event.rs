@@ -71,6 +71,12 @@ events! {
         pub transfer: TransferId,
     }
 
+    /// The amount that a token's issuer has frozen at the client's addresses changed.
+    pub struct FrozenChanged = "account.frozen_changed" {
+        /// The new total, which the account can't spend.
+        pub frozen: Amount,
+    }
+
     /// A supervisor requested the client's name. The institution responds outside the log.
     pub struct NameRequested = "account.name_requested" {
         /// The user who made the request.
@@ -89,6 +95,8 @@ pub enum Cause {
     Deposit(DepositId),
     /// A reorg reverted the transfer's payment.
     Transfer(TransferId),
+    /// The quorum of this proposal wrote off tokens that their issuer burned or seized.
+    WriteOff(ProposalId),
     /// A quorum approved a book transfer between accounts.
     BookTransfer {
         /// The proposal that approved it.
@@ -157,4 +165,6 @@ pub enum Purpose {
     /// An off-chain movement between accounts, such as a trade, a fee, interest or a payment
     /// between clients.
     BookTransfer,
+    /// A token's issuer burned or seized frozen funds.
+    WriteOff,
 }

@@ -1,8 +1,9 @@
 //! The account aggregate: what the institution owes one client in one asset.
 //!
 //! Each transfer first reserves its amount and max fee with a *hold*, so that no funds are
-//! committed twice. The *available* balance is the total minus all holds, and is never negative: if
-//! a reorg reverts more than is available, the client owes the rest as an *overdraft*.
+//! committed twice. The *available* balance is the total minus all holds and whatever a token's
+//! issuer has frozen. It is never negative: if a reorg or a write-off takes more than is left,
+//! the client owes the rest as an *overdraft*.
 //!
 //! The functions in `decision/` send [`Command`]s to accounts as part of deposits, transfers and
 //! book transfers (off-chain movements between accounts).
@@ -12,9 +13,9 @@ mod event;
 pub use event::*;
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Reason,
-    Refusal, Timestamp, TransferId, WalletId, aggregate::EventMismatch, freeze::check_reason,
-    reason::AssetAmount, reasons,
+    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode,
+    ProposalId, Reason, Refusal, Timestamp, TransferId, WalletId, aggregate::EventMismatch,
+    freeze::check_reason, reason::AssetAmount, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
@@ -52,6 +53,9 @@ pub struct Restrictions {
     pub holds: BTreeMap<TransferId, Amount>,
     /// The sum of `holds`. Cached, because an account can have thousands.
     locked: Amount,
+    /// What the token's issuer has frozen at the client's addresses. If the client has already spent
+    /// it, this exceeds the total and locks future credits too.
+    pub frozen: Amount,
     /// The only permitted destination, if compliance is holding the funds from the client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_to: Option<Address>,
@@ -61,6 +65,7 @@ static UNRESTRICTED: Restrictions = Restrictions {
     overdraft: Amount::ZERO,
     holds: BTreeMap::new(),
     locked: Amount::ZERO,
+    frozen: Amount::ZERO,
     only_to: None,
 };
 
@@ -88,6 +93,10 @@ pub enum Command {
     /// Reverses a deposit that a reorg removed. Whatever is no longer available becomes an
     /// overdraft.
     Reverse { account: AccountId, deposit: DepositId, wallet: WalletId, amount: Amount },
+    /// Replaces the amount that is frozen at one of the client's addresses.
+    ChangeFrozen { before: Amount, after: Amount },
+    /// Debits tokens that their issuer destroyed. Whatever the account lacks becomes an overdraft.
+    WriteOff { account: AccountId, proposal: ProposalId, wallet: WalletId, amount: Amount },
     /// Debits the account's leg of a book transfer.
     BookFrom { account: AccountId, cause: Cause, amount: Amount },
     /// Credits the account's leg of a book transfer. Repays any overdraft first.
@@ -185,8 +194,13 @@ impl ActiveAccount {
         self.locked
     }
 
-    /// Returns the total minus all holds.
+    /// Returns the total minus all holds and the frozen amount.
     pub fn available(&self) -> Amount {
+        self.without_holds().saturating_sub(self.frozen)
+    }
+
+    /// Returns the total minus all holds.
+    pub(crate) fn without_holds(&self) -> Amount {
         self.total.saturating_sub(self.locked)
     }
 
@@ -225,6 +239,12 @@ impl ActiveAccount {
             return ErrorCode::AccountOverdraft
                 .refuse(reasons::account_overdrawn(self.asset.amount(self.overdraft)));
         }
+        if amount > self.available() && !self.frozen.is_zero() {
+            return ErrorCode::AccountOverdraw.refuse(reasons::balance_frozen_by_issuer(
+                self.asset.amount(self.frozen),
+                self.asset.amount(self.available()),
+            ));
+        }
         if amount > self.available() {
             return ErrorCode::AccountOverdraw.refuse(insufficient(
                 self.asset.amount(amount),
@@ -234,24 +254,30 @@ impl ActiveAccount {
         Ok(())
     }
 
-    /// Returns the entries that reverse a deposit after a reorg. A reorg can't be refused, so
-    /// whatever is no longer available becomes an overdraft.
-    fn reverse(
+    /// Returns the entries that debit funds that the wallet lost to a reorg or to a token's issuer.
+    /// Neither can be refused, so whatever the client has spent or reserved becomes an overdraft.
+    fn debit_loss(
         &self,
+        purpose: Purpose,
         account: AccountId,
         wallet: WalletId,
         amount: Amount,
     ) -> Result<Vec<JournalEntry>, Refusal> {
-        let from_client = amount.min(self.available());
+        let from_client = amount.min(self.without_holds());
         let rest = amount.checked_sub(from_client).ok_or_else(overflow)?;
         self.overdraft.checked_add(rest).ok_or_else(overflow)?;
         let custody = LedgerAccount::Custody(wallet);
         let client = LedgerAccount::Client(account);
         let overdraft = LedgerAccount::Overdraft(account);
         Ok(journal_entries([
-            (client, custody, from_client, Purpose::Reversal),
-            (overdraft, custody, rest, Purpose::Reversal),
+            (client, custody, from_client, purpose),
+            (overdraft, custody, rest, purpose),
         ]))
+    }
+
+    fn change_frozen(&self, before: Amount, after: Amount) -> Result<Vec<AccountEvent>, Refusal> {
+        let frozen = self.frozen.saturating_sub(before).checked_add(after).ok_or_else(overflow)?;
+        Ok(if frozen == self.frozen { Vec::new() } else { vec![FrozenChanged { frozen }.into()] })
     }
 
     fn place_hold(
@@ -348,6 +374,7 @@ impl ActiveAccount {
                 entries = &posted.entries;
             }
             AccountEvent::HoldVoided(voided) => restrictions.remove_hold(voided.transfer)?,
+            AccountEvent::FrozenChanged(changed) => restrictions.frozen = changed.frozen,
             AccountEvent::NameRequested(_) => {}
         }
         let overdraft = &mut restrictions.overdraft;
@@ -427,8 +454,16 @@ impl Aggregate for Account {
             }
             Command::Reverse { account, deposit, wallet, amount } => {
                 let active_account = self.active()?;
-                let entries = active_account.reverse(account, wallet, amount)?;
+                let entries =
+                    active_account.debit_loss(Purpose::Reversal, account, wallet, amount)?;
                 Ok(vec![active_account.posted(Cause::Deposit(deposit), entries)])
+            }
+            Command::ChangeFrozen { before, after } => self.active()?.change_frozen(before, after),
+            Command::WriteOff { account, proposal, wallet, amount } => {
+                let active_account = self.active()?;
+                let entries =
+                    active_account.debit_loss(Purpose::WriteOff, account, wallet, amount)?;
+                Ok(vec![active_account.posted(Cause::WriteOff(proposal), entries)])
             }
             Command::BookFrom { account, cause, amount } => {
                 let active_account = self.active()?;

@@ -10,11 +10,12 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    balance_deposits, decide_on, internal_transfers, observers, own_node, screening, unsolicited,
+    balance_deposits, decide_on, internal_transfers, issuer_freezes, observers, own_node,
+    screening, unsolicited,
     wallets::{balance_of, path_of},
 };
 use crate::{
-    DepositId, ErrorCode, Network, Refusal, State, Stream, account,
+    Amount, DepositId, ErrorCode, Network, Refusal, State, Stream, account,
     deposit::{self, Deposit, DepositSeen},
     reasons,
     wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
@@ -172,7 +173,8 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         // The UTXO is added, with its tokens, when the deposit of its native asset is credited.
         return Ok(Events::default());
     };
-    state.decide_wallet(wallet, command)
+    let locked = issuer_freezes::follow_deposit(state, seen, Amount::saturating_add)?;
+    Ok(state.decide_wallet(wallet, command)?.and(locked))
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
@@ -237,7 +239,8 @@ pub(super) fn revert(state: &State, id: DepositId) -> DecisionResult {
     let funds = if !active_wallet.network.funds().has_utxos() {
         let path = balance_of(active_wallet, &seen.address)?;
         let reversed = FundsReversed { deposit: id, path, asset, amount };
-        state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?
+        let unlocked = issuer_freezes::follow_deposit(state, seen, Amount::saturating_sub)?;
+        state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?.and(unlocked)
     } else if asset.is_native() {
         state.decide_wallet(wallet, wallet::Command::RemoveUtxo(outpoint(seen)?))?
     } else {

@@ -9,8 +9,8 @@
 //! *abstention*: a signed promise that it has not signed the payment and never will.
 
 use super::{
-    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, observers, proposal,
-    signers, stuck,
+    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, issuer_freezes,
+    observers, proposal, signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
@@ -107,6 +107,9 @@ pub(super) fn authorize(
         return batch::refuse_member(batch);
     }
     freeze::check_request(state, request, None)?;
+    if matches!(transfer, Transfer::Approved(_)) {
+        issuer_freezes::check_issuer_freeze(state, request)?;
+    }
     check_released(request, request.delay_s, now)?;
     calls::check_allowance(state, id)?;
     calls::check_nonce(state, request, &spends)?;

@@ -21,6 +21,7 @@ pub(crate) mod execution;
 mod freeze;
 pub(crate) mod holds;
 mod internal_transfers;
+pub(crate) mod issuer_freezes;
 mod key_backup;
 mod key_change;
 pub(crate) mod labels;
@@ -293,6 +294,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ExpireAttempts { transfer, expired } => stuck::expire_attempts(state, transfer, expired),
         C::RequestInternalTransfer(requested) => {
             internal_transfers::request(state, &requested, now)
+        }
+        C::FreezeBalance { wallet, address, asset } => {
+            issuer_freezes::freeze(state, wallet, &address, asset)
         }
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),

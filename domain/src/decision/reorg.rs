@@ -4,7 +4,7 @@
 //! stay reserved until the chain has again settled which of the transfer's transactions takes
 //! effect.
 
-use super::{DecisionResult, holds, internal_transfers, observers, own_node};
+use super::{DecisionResult, holds, internal_transfers, issuer_freezes, observers, own_node};
 use crate::{
     ErrorCode, Refusal, State, TransferId,
     attestation::AttestedFact,
@@ -57,5 +57,5 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
 pub(super) fn finalize(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
     observers::check(state, AttestedFact::Paid(id))?;
-    Ok(events)
+    Ok(events.and(issuer_freezes::follow_finalized(state, id)?))
 }

@@ -177,6 +177,9 @@ impl State {
                 (Stream::Transfer(id), Event::Transfer(TransferEvent::Finalized(_))) => {
                     self.index_outflow(*id);
                 }
+                (Stream::Wallet(wallet), Event::Wallet(WalletEvent::BalanceWrittenOff(lost))) => {
+                    self.balance_index.record_outflow(*wallet, lost.path, lost.height);
+                }
                 // A transfer's event precedes its wallet's.
                 (_, Event::Wallet(WalletEvent::BalanceSpent(spent))) if !is_payment => {
                     if let Some((key, excess)) = self.excess_fee(spent) {

@@ -6,8 +6,8 @@ crate::define_reasons! {
     account_not_found() =
         "the account does not exist";
     account_overdrawn(overdraft: AssetAmount) =
-        "the account is overdrawn by {overdraft}, because a reorg reverted funds that it had \
-         already spent",
+        "the account is overdrawn by {overdraft}, because a reorg or a write-off removed funds that \
+         it had already spent",
         next "Repay the overdraft first";
     insufficient_balance(needed: AssetAmount, available: AssetAmount) =
         "the transfer requires {needed} including any max fee, but the account has only \

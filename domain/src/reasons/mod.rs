@@ -32,6 +32,7 @@ catalog! {
     general,
     governance,
     identifier,
+    issuer_freezes,
     key,
     key_management,
     lightning_node,

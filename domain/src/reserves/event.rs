@@ -138,6 +138,9 @@ pub struct Total {
     pub held: Amount,
     /// The reserves in wallets whose keys have not signed, so that control of them is unproven.
     pub unproven: Amount,
+    /// The part of `held` and `unproven` that the token's issuer has frozen, and that can't be paid out.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub frozen: Amount,
 }
 
 /// The kind of annotation on a sealed epoch.

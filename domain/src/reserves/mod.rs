@@ -99,6 +99,13 @@ pub struct HeldAsset {
     pub chain: Amount,
     /// The unexplained shortfall ([`OnChain::missing`]). Zero until it is looked up.
     pub missing: Amount,
+    /// The part of `ledger` that the token's issuer had frozen.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub frozen: Amount,
+}
+
+const fn is_zero(amount: &Amount) -> bool {
+    amount.is_zero()
 }
 
 /// A command to the [`Reserves`] aggregate.
@@ -236,7 +243,11 @@ impl Reserve {
         let held = held.map(|asset| (asset, active_wallet.funds.total(asset)));
         let held = held.filter(|(_, ledger)| !ledger.is_zero());
         let assets: Vec<_> = held
-            .map(|(asset, ledger)| HeldAsset { asset, ledger, chain: nothing, missing: nothing })
+            .map(|(asset, ledger)| {
+                let balance = active_wallet.funds.balance();
+                let frozen = balance.map_or(nothing, |balance| balance.frozen_total(asset));
+                HeldAsset { asset, ledger, chain: nothing, missing: nothing, frozen }
+            })
             .collect();
         (!assets.is_empty()).then_some(Self { network, assets, block: None, signature: None })
     }
@@ -329,6 +340,7 @@ impl Epoch {
                 let total = totals.entry(held.asset).or_default();
                 let sum = if reserve.is_proven() { &mut total.held } else { &mut total.unproven };
                 *sum = sum.checked_add(held.held())?;
+                total.frozen = total.frozen.checked_add(held.frozen.min(held.held()))?;
             }
         }
         Some(totals)

@@ -32,6 +32,9 @@ pub struct Balance {
     /// Wallet-wide totals of every asset with a nonzero balance, maintained incrementally to avoid
     /// scanning up to a million addresses.
     everywhere: BTreeMap<Asset, AssetSummary>,
+    /// The balances that token issuers have frozen, by derivation index.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    frozen: BTreeMap<u32, AssetAmounts>,
 }
 
 /// One asset's balance across all of a wallet's addresses.
@@ -203,6 +206,36 @@ impl Balance {
     pub fn free_at(&self, asset: Asset) -> impl Iterator<Item = (AddressPath, Amount)> {
         let free = self.everywhere.get(&asset).into_iter().flat_map(|everywhere| &everywhere.free);
         free.map(|(Reverse(amount), index)| (AddressPath::deposit(*index), *amount))
+    }
+
+    /// Returns how much of a token is frozen at an address, or `None` if its issuer hasn't frozen it.
+    pub fn frozen_at(&self, address: AddressPath, asset: Asset) -> Option<Amount> {
+        self.frozen.get(&address.index)?.get(&asset).copied()
+    }
+
+    /// Returns every address and token that an issuer has frozen, with the frozen amount.
+    pub fn frozen(&self) -> impl Iterator<Item = (AddressPath, Asset, Amount)> {
+        self.frozen.iter().flat_map(|(index, amounts)| {
+            let path = AddressPath::deposit(*index);
+            amounts.iter().map(move |(asset, amount)| (path, *asset, *amount))
+        })
+    }
+
+    /// Returns the part of [`Self::total`] that is at addresses that the token's issuer has frozen.
+    pub fn frozen_total(&self, asset: Asset) -> Amount {
+        let frozen = self.frozen().filter(|(_, token, _)| *token == asset);
+        let amounts = frozen.map(|(path, ..)| self.at(path).balance_in(asset).amount);
+        amounts.fold(Amount::ZERO, Amount::saturating_add)
+    }
+
+    /// Fails if the token isn't frozen at the address, which means the log is corrupt.
+    fn unfreeze(&mut self, address: AddressPath, asset: Asset) -> Result<(), EventMismatch> {
+        let amounts = self.frozen.get_mut(&address.index).ok_or(EventMismatch)?;
+        amounts.remove(&asset).ok_or(EventMismatch)?;
+        if amounts.is_empty() {
+            self.frozen.remove(&address.index);
+        }
+        Ok(())
     }
 
     /// Returns the number of transfers needed to move all unreserved funds: one per address and
@@ -416,6 +449,17 @@ impl Balance {
             E::BalanceSpent(BalanceSpent { transfer, spent }) => {
                 let reservation = self.release(*transfer)?;
                 self.change_sums(&reservation, spent, AssetBalance::shrink)
+            }
+            E::BalanceFrozen(frozen) => {
+                self.frozen
+                    .entry(frozen.path.index)
+                    .or_default()
+                    .insert(frozen.asset, frozen.amount);
+                Ok(())
+            }
+            E::BalanceUnfrozen(unfrozen) => self.unfreeze(unfrozen.path, unfrozen.asset),
+            E::BalanceWrittenOff(lost) => {
+                self.change(lost.path, lost.asset, |balance| balance.shrink(lost.amount))
             }
             E::AccountNoncesSkipped(AccountNoncesSkipped { from, next }) => {
                 let account = self.account(*from);

@@ -132,6 +132,36 @@ events! {
         pub spent: AssetAmounts,
     }
 
+    /// A token's issuer has frozen an address, or the amount that is frozen there has changed.
+    pub struct BalanceFrozen = "wallet.balance_frozen" {
+        /// The address that can't send the token.
+        pub path: AddressPath,
+        /// The frozen token.
+        pub asset: Asset,
+        /// The new total. Even at zero the address stays frozen, so later deposits are locked too.
+        pub amount: Amount,
+    }
+
+    /// An issuer freeze ended, because the token left the address or a quorum released it.
+    pub struct BalanceUnfrozen = "wallet.balance_unfrozen" {
+        /// The address that was frozen.
+        pub path: AddressPath,
+        /// The token that was frozen.
+        pub asset: Asset,
+    }
+
+    /// A quorum confirmed that the issuer burned or seized frozen tokens.
+    pub struct BalanceWrittenOff = "wallet.balance_written_off" {
+        /// The address that held them.
+        pub path: AddressPath,
+        /// The token.
+        pub asset: Asset,
+        /// The amount that is gone.
+        pub amount: Amount,
+        /// The height of the block that removed them.
+        pub height: u64,
+    }
+
     /// A quorum attested that external transactions used some of an address's nonces. Later
     /// transfers skip them.
     pub struct AccountNoncesSkipped = "wallet.account_nonces_skipped" {

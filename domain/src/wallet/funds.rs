@@ -444,6 +444,9 @@ impl UtxoSet {
             | E::FundsReversed(_)
             | E::BalanceReserved(_)
             | E::ReservationRaised(_)
+            | E::BalanceFrozen(_)
+            | E::BalanceUnfrozen(_)
+            | E::BalanceWrittenOff(_)
             | E::BalanceReleased(_)
             | E::BalanceSpent(_)
             | E::AccountNoncesSkipped(_) => Err(EventMismatch),

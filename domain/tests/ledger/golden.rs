@@ -168,6 +168,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         crate::observers::everything(),
         failed,
         crate::screenings::ended(),
+        crate::issuer_freezes::written_off_and_released(),
         crate::clients::lowered(),
         crate::max_balances::refilled(),
         crate::reserves::scheduled(),

@@ -40,6 +40,7 @@ mod golden_logs;
 mod governance;
 mod growth;
 mod initialization;
+mod issuer_freezes;
 mod key_changes;
 mod labels;
 mod lightning;

@@ -268,7 +268,7 @@ fn an_on_chain_surplus_does_not_count_as_reserves() {
     ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, 9 * MONEY, 0))).unwrap();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     let money = Amount::new(MONEY);
-    let total = Total { owed: money, held: money, unproven: Amount::ZERO };
+    let total = Total { owed: money, held: money, unproven: Amount::ZERO, frozen: Amount::ZERO };
     assert_eq!(epoch(&ledger).totals().unwrap()[&LTC], total);
 }
 
@@ -325,7 +325,7 @@ fn only_a_complete_epoch_can_be_sealed() {
         panic!("{events:?}")
     };
     let money = Amount::new(MONEY);
-    let unproven = Total { owed: money, held: Amount::ZERO, unproven: money };
+    let unproven = Total { owed: money, held: Amount::ZERO, unproven: money, frozen: Amount::ZERO };
     assert_eq!(sealed.totals[&ETH], unproven, "the wallet has no signature");
     assert_eq!(sealed.reserves, Digest::sha256(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));

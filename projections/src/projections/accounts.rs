@@ -39,6 +39,11 @@ pub static ACCOUNTS: Projection = Projection {
         Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
         Column::amount("total", "What the institution owes the client."),
         Column::amount("locked", "The part of `total` that is set aside for open transfers."),
+        Column::amount(
+            "frozen",
+            "What the token's issuer has frozen at the client's addresses. It can't be spent. If it \
+             exceeds `total`, it locks future credits too.",
+        ),
         Column::amount("available", "The part of `total` that new transfers can use."),
         Column::amount(
             "overdraft",
@@ -89,6 +94,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "account": id, "opened_at": logged.time, "client": opened.client,
                 "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
                 "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
+                "frozen": zero,
             }))
         }
         E::Posted(posted) => book(rows, &posted.entries),
@@ -102,6 +108,9 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             book(rows, &posted.entries)
         }
         E::HoldVoided(voided) => end_hold(rows, id, voided.transfer),
+        E::FrozenChanged(changed) => {
+            change_account(rows, id, |row| row.change_amount(&["frozen"], |_| Some(changed.frozen)))
+        }
         E::Restricted(_) | E::NameRequested(_) => Ok(()),
     }
 }
@@ -169,8 +178,8 @@ fn change_account(
         change(row)?;
         let total: Amount = row.text("total").parse().map_err(|_| RowMisfit)?;
         let locked: Amount = row.text("locked").parse().map_err(|_| RowMisfit)?;
-        // After a reorg, an account can have less than its holds. Then nothing is available.
-        row.set("available", total.checked_sub(locked).unwrap_or(Amount::ZERO).to_string());
+        let frozen: Amount = row.text("frozen").parse().map_err(|_| RowMisfit)?;
+        row.set("available", total.saturating_sub(locked).saturating_sub(frozen).to_string());
         Ok(())
     })
 }

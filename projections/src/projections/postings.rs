@@ -45,9 +45,9 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::one_of(
             "purpose",
-            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal"],
+            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal", "write_off"],
             "`network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. \
-             `reversal`: the blockchain dropped a deposit or a payment again.",
+             `reversal`: the blockchain dropped a deposit or a payment again. `write_off`: the issuer destroyed frozen tokens.",
         ),
         Column::text(
             "external_id",
@@ -58,7 +58,7 @@ pub static POSTINGS: Projection = Projection {
         .optional(),
         Column::id("deposit", "The deposit that was credited or taken back.").optional(),
         Column::id("transaction", "The transfer that was paid or undone.").optional(),
-        Column::id("proposal", "The proposal of the book transfer.").filterable().optional(),
+        Column::id("proposal", "The proposal of the book transfer or write-off.").filterable().optional(),
     ],
     apply,
 };
@@ -104,6 +104,9 @@ fn cause_columns(
             Ok(json!({ "purpose": purpose, "deposit": deposit }))
         }
         Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
+        Cause::WriteOff(proposal) => {
+            Ok(json!({ "purpose": Purpose::WriteOff, "proposal": proposal }))
+        }
         Cause::BookTransfer { proposal, external_id } => Ok(
             json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "external_id": external_id }),
         ),

@@ -34,7 +34,8 @@ pub static RESERVES: Projection = Projection {
             "totals",
             r#"{"litecoin-regtest/ltc":{"owed":"5000","held":"5000","unproven":"0"}}"#,
             "By asset, in its smallest unit: what clients are owed, what wallets hold for them, \
-             and what wallets hold whose keys haven't signed.",
+             and what wallets hold whose keys haven't signed. `frozen`, if present, is the part of \
+             both that the token's issuer has frozen.",
         )
         .optional(),
         Column::hash("root", "The hash to which every client's file leads.").optional(),

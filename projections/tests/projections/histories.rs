@@ -185,11 +185,12 @@ fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 
 /// Events that these histories don't have: about stuck payments, sweeps, cosigners, compliance and supervisors.
 /// `domain`'s histories and the tests with real nodes (`tests/`) have them.
-const ONLY_ELSEWHERE: [&str; 17] = [
+const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.cleared",
     "deposit.queued_for_screening",
     "deposit.held",
     "account.restricted",
+    "account.frozen_changed",
     "account.name_requested",
     "transfer.return_authorized",
     "transfer.max_fee_raised",

@@ -97,6 +97,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
             "account": id, "client": active_account.client, "asset": active_account.asset, "total": active_account.total,
             "locked": active_account.locked(), "available": active_account.available(),
             "overdraft": active_account.overdraft, "holds": active_account.holds,
+            "frozen": active_account.frozen,
         }))
     });
     let ledger = verifier.books().accounts().map(
@@ -168,6 +169,9 @@ fn print_balances(verifier: &Verifier) {
             quantity(active_account.available()),
             quantity(active_account.overdraft)
         ));
+        if !active_account.frozen.is_zero() {
+            print_line(&format!("    {} frozen by the issuer", quantity(active_account.frozen)));
+        }
         for (transfer, amount) in &active_account.holds {
             print_line(&format!("    hold of {} for transfer {transfer}", quantity(*amount)));
         }

@@ -156,6 +156,12 @@ fn print_epoch(proof: &EpochProof) {
         let held = quantity(total.held);
         let unproven = quantity(total.unproven);
         print_line(&format!("{asset}  owed {owed}, held {held}, unproven {unproven}"));
+        if !total.frozen.is_zero() {
+            print_line(&format!(
+                "{asset}  of which frozen by the issuer {}",
+                quantity(total.frozen)
+            ));
+        }
     }
     for (network, (first, last)) in &proof.blocks {
         print_line(&format!(

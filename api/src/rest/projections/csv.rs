@@ -38,7 +38,7 @@ static EXPORTED: &[(&Projection, &str)] = &[
          account",
     ),
     (&CLIENTS, "label totals status class review_by created_at client"),
-    (&ACCOUNTS, "client_label label asset total locked available overdraft client account"),
+    (&ACCOUNTS, "client_label label asset total locked frozen available overdraft client account"),
     (&WALLETS, "label network tier holdings created_at wallet"),
     (&DESTINATIONS, "label network address listed added_at transfer_count paid"),
 ];

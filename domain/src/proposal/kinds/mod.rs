@@ -10,6 +10,7 @@ mod book_transfer;
 mod cancel_on_chain;
 mod change_key;
 mod confirm_on_chain;
+mod frozen_balance;
 mod hold_deposit;
 mod key_ceremony;
 mod policy_change;
@@ -31,6 +32,7 @@ pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
 pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use confirm_on_chain::ConfirmOnChain;
+pub use frozen_balance::{ReleaseFrozenBalance, WriteOffFrozenBalance};
 pub use hold_deposit::HoldDeposit;
 pub use key_ceremony::KeyCeremony;
 pub use prove_reserves::ProveReserves;
@@ -151,6 +153,9 @@ proposal_kinds! {
     "accept_list" = AcceptList(AcceptList), [Compliance] => compliance;
     "set_client_status" = SetClientStatus(SetClientStatus), [Compliance] => compliance;
     "admit_counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
+    "release_frozen_balance" = ReleaseFrozenBalance(ReleaseFrozenBalance), [Officer, Initiator] => release;
+    // A write-off can debit any account, so it needs as many approvals as the largest withdrawal.
+    "write_off_frozen_balance" = WriteOffFrozenBalance(WriteOffFrozenBalance), [Officer, Initiator] => policy;
     "hold_deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
     "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
 }

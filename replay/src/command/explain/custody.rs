@@ -341,6 +341,21 @@ impl CustodyStory {
                 let heading = format!("Internal transfer {} was booked:", transfer_posted.transfer);
                 narrator.journal(heading, transfer_posted.asset, &transfer_posted.entries)
             }
+            WalletEvent::BalanceFrozen(frozen) => format!(
+                "The token's issuer has frozen address {} of wallet {id}. {} are now locked.",
+                frozen.path,
+                narrator.quantity(frozen.amount, frozen.asset)
+            ),
+            WalletEvent::BalanceUnfrozen(unfrozen) => format!(
+                "The issuer freeze of {} at address {} of wallet {id} ended.",
+                unfrozen.asset, unfrozen.path
+            ),
+            WalletEvent::BalanceWrittenOff(lost) => format!(
+                "A quorum wrote off {}, which the issuer removed from address {} in block {}.",
+                narrator.quantity(lost.amount, lost.asset),
+                lost.path,
+                lost.height
+            ),
             WalletEvent::AccountNoncesSkipped(skipped) => format!(
                 "Transactions that this log doesn't contain used the account nonces of wallet {id} \
                  below {}. A quorum confirmed it: the key is compromised.",

@@ -1,0 +1,34 @@
+//! Refusals about tokens that their issuer has frozen.
+
+use crate::{AccountId, Address, Asset, reason::AssetAmount};
+
+crate::define_reasons! {
+    balance_frozen_by_issuer(frozen: AssetAmount, available: AssetAmount) =
+        "the token's issuer has frozen {frozen} at the client's addresses, so the account has only \
+         {available} available",
+        next "Reduce the amount, or wait until the issuer lifts the freeze";
+    held_deposit_may_be_frozen(frozen: AssetAmount) =
+        "the token's issuer has frozen {frozen} at the client's addresses, which may include this \
+         held deposit",
+        next "Cancel the withdrawal, or wait until the freeze is lifted or written off";
+    withdrawals_exceed_unfrozen(frozen: AssetAmount) =
+        "the token's issuer has frozen {frozen} at the client's addresses, and the rest of the \
+         balance doesn't cover the account's pending withdrawals",
+        next "Cancel withdrawals until it does, or wait until the issuer lifts the freeze";
+    destination_frozen_by_issuer(address: &Address, asset: Asset) =
+        "the issuer of {asset} has frozen the receiving address {address}",
+        next "Contact the issuer, or rotate the receiving wallet";
+    nothing_to_freeze(address: &Address, asset: Asset) =
+        "{asset} is not a fungible token that address {address} holds";
+    address_not_frozen(address: &Address, asset: Asset) =
+        "the log has no issuer freeze of {asset} at address {address}";
+    write_off_out_of_range(max: AssetAmount) =
+        "a write-off must be greater than zero and at most {max}, the frozen amount that no \
+         transfer has reserved";
+    write_off_unfunded(account: AccountId, amount: AssetAmount) =
+        "account {account} doesn't own the frozen address, and doesn't have {amount} available",
+        next "Choose another account, or fund this one";
+    write_off_blocked_by_holds(account: AccountId) =
+        "pending withdrawals of account {account} have reserved the funds to write off",
+        next "Cancel them first";
+}

@@ -10,6 +10,7 @@
 
 use crate::{
     Bus, ChainNodes, CommandError,
+    issuer_freezes::{probe_destination, probe_source},
     lookup::{self, active_wallet},
     reasons,
     transfer::estimate,
@@ -149,9 +150,17 @@ impl InternalTransfers {
             let address = self
                 .bus
                 .read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
+            probe_source(&self.bus, &self.nodes, requested).await?;
             let reason = reasons::token_transfer_rejected(asset, &address).with_diagnostic(reason);
             scratch.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
+        }
+        if let Command::RequestInternalTransfer(requested) = &command {
+            let InternalRequested { intent, internal } = requested;
+            if let Some(reason) = probe_destination(&self.bus, &self.nodes, requested).await? {
+                scratch.rejected.add(intent.asset, internal.from, reason, self.bus.now());
+                return Ok(Next::Continue);
+            }
         }
         match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),

@@ -44,6 +44,7 @@ mod clock;
 pub mod deadlines;
 pub mod deposits;
 pub mod internal_transfers;
+pub mod issuer_freezes;
 mod jobs;
 mod lookup;
 pub mod missing_nodes;

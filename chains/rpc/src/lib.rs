@@ -50,6 +50,7 @@ mod error;
 pub mod ethereum;
 mod funding;
 mod hash;
+mod issuer_freeze;
 
 pub mod lightning;
 mod moved;
@@ -76,6 +77,7 @@ pub use config::{NodeAccess, NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
+pub use issuer_freeze::FreezeQuery;
 pub use lightning::LightningNode;
 pub use pool::NodePool;
 pub use port::{

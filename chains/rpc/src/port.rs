@@ -4,7 +4,7 @@
 //! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
 //! is one token ID of an ERC-721 or ERC-1155 collection.
 
-use crate::NodeError;
+use crate::{FreezeQuery, NodeError};
 use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
@@ -94,6 +94,12 @@ pub trait ChainNode: Any + Send + Sync {
     /// rebasing token.
     fn unsupported_reason<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// Returns whether a token's issuer has frozen one address. `false` if the whole token is paused,
+    /// or if the node can't tell.
+    fn is_frozen<'a>(&'a self, _query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
+        Box::pin(async { Ok(false) })
     }
 
     /// Simulates a payment of the native asset or one of `tokens`.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 use strongroom_domain::{
-    Asset, ClientId, Network, Reason, Timestamp, WalletId, reason::AssetAmount,
+    Address, Asset, ClientId, Network, Reason, Timestamp, WalletId, reason::AssetAmount,
 };
 
 strongroom_domain::define_reasons! {
@@ -21,6 +21,18 @@ strongroom_domain::define_reasons! {
         "client {client} spent deposits that a reorg or a write-off removed, and owes {overdraft}",
         next "Ask the client to cover the overdraft. Withdrawals from the account are blocked \
          until a deposit does";
+    awaiting_freeze_probe() =
+        "waiting until the next check for issuer freezes";
+    deposit_address_frozen(address: &Address, client: ClientId, amount: AssetAmount) =
+        "the token's issuer has frozen deposit address {address}, so {amount} of client {client} \
+         is locked",
+        next "Contact the issuer. A finalized sweep unlocks the funds. If the issuer destroys them, \
+         propose `write_off_frozen_balance`";
+    omnibus_address_frozen(address: &Address, wallet: WalletId, amount: AssetAmount) =
+        "the token's issuer has frozen omnibus address {address} of wallet {wallet} with {amount}, \
+         so the wallet can neither pay nor sweep the token",
+        next "Contact the issuer, and consider closing the token, because clients can still \
+         withdraw it from other wallets. Once the freeze ends, propose `release_frozen_balance`";
     price_refused(asset: Asset, quoted_at: Timestamp, cause: &Reason) =
         "the price of {asset} quoted at {quoted_at} was refused: {cause}";
     awaiting_prices() =

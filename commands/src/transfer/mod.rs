@@ -60,7 +60,7 @@ use std::{
 use strongroom_domain::{
     Command, ErrorCode, Network, Reason, Refusal, Stream, TransferId, WalletId,
     attestation::AttestedFact,
-    check_request_frozen,
+    check_issuer_freeze, check_request_frozen,
     deposit::BlockRef,
     governance::Role,
     screening::{Screening, ScreeningSubject},
@@ -260,7 +260,16 @@ impl Transfers {
             return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
         }
         match transfer {
-            Transfer::Approved(request) => self.plan(id, request).await,
+            Transfer::Approved(request) => {
+                match self.bus.read(|state| check_issuer_freeze(state, request)) {
+                    Ok(()) => self.plan(id, request).await,
+                    // Otherwise it would occupy the fee budget for as long as the freeze lasts.
+                    Err(refusal) if request.is_automatic() => {
+                        self.fail(id, refusal.reason, Vec::new()).await
+                    }
+                    Err(refusal) => Ok(self.alert(refusal.reason, Role::Initiator)),
+                }
+            }
             Transfer::Signing(attempts) => self.sign(id, attempts, scratch).await,
             Transfer::Signed(attempts) => self.submit(id, attempts, &mut scratch.watching).await,
             Transfer::Broadcast(attempts) => {

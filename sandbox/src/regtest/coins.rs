@@ -71,6 +71,22 @@ impl Anvil {
         self.mine(1);
     }
 
+    /// Lifts a [`Self::freeze`] at once.
+    pub fn unfreeze(&self, coin: &str, account: &str) {
+        self.clear_entry(coin, 6, account);
+    }
+
+    /// Destroys an address's balance of a [`COIN`] without a `Transfer` log, as Tether does.
+    pub fn destroy_balance(&self, coin: &str, account: &str) {
+        self.clear_entry(coin, 0, account);
+    }
+
+    /// Zeroes an address's entry in the Solidity mapping at `slot`.
+    fn clear_entry(&self, contract: &str, slot: u8, account: &str) {
+        let key = self.must("web3_sha3", json!([format!("0x{}{slot:064x}", word(account))]));
+        self.must("anvil_setStorageAt", json!([contract, key, format!("0x{:064x}", 0)]));
+    }
+
     /// Changes the mode at once, also for transactions that wait for a block.
     pub fn behave_now(&self, coin: &str, mode: Mode) {
         // `mode` is in slot 5, because OpenZeppelin's ERC-20 has five variables before it.

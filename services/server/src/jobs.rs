@@ -17,6 +17,7 @@ use strongroom_commands::{
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
     internal_transfers::InternalTransfers,
+    issuer_freezes::IssuerFreezes,
     missing_nodes::MissingNodes,
     overdrafts::Overdrafts,
     prices::Prices,
@@ -102,6 +103,7 @@ pub(super) fn start(
         worker.start(Replicas(bus.clone()));
     }
     worker.start(InternalTransfers { bus: bus.clone(), nodes: Arc::clone(&nodes) });
+    worker.start(IssuerFreezes { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Allowances { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Ceremonies {
         bus: bus.clone(),

@@ -46,6 +46,8 @@ mod hsm;
 #[cfg(test)]
 mod install;
 #[cfg(test)]
+mod issuer_freezes;
+#[cfg(test)]
 mod lightning;
 #[cfg(test)]
 mod missing_witnesses;

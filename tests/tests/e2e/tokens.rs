@@ -109,9 +109,8 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     // The issuer freezes another client's address. Only what is there waits, and users are told.
     let frozen = desk.neighbor(&house);
     strongroom.networks.ethereum.freeze(&contract, &frozen.address);
-    for custody in [&desk.in_token(&frozen, token), &payment.custody] {
-        strongroom.deposit_token(custody, &contract, DEPOSITED);
-    }
+    strongroom.networks.ethereum.pay_token(&contract, &frozen.address, DEPOSITED);
+    strongroom.deposit_token(&payment.custody, &contract, DEPOSITED);
     let is_told = |alerts: &Value| alerts.to_string().contains("the issuer has frozen");
     desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
         strongroom.networks.mine(network, 1);

@@ -136,5 +136,6 @@ impl Scenario for Frozen {
     async fn check(&self, log: &FaultyLog) {
         // The gas and the token of the other address.
         log.assert_counts(&[("transfer.internal_requested", 2), ("transfer.confirmed", 2)]).await;
+        log.assert_counts(&[("wallet.balance_frozen", 18), ("account.frozen_changed", 18)]).await;
     }
 }

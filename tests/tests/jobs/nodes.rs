@@ -319,7 +319,7 @@ impl EvmNode {
             },
             "eth_feeHistory" => json!({ "baseFeePerGas": ["0x1", "0x1"] }),
             "eth_maxPriorityFeePerGas" => json!("0x1"),
-            "eth_estimateGas" if self.is_frozen(&parameter["from"]) => {
+            "eth_estimateGas" | "eth_call" if self.is_frozen(&parameter["from"]) => {
                 let error = json!({ "code": 3, "message": "execution reverted: frozen" });
                 return json!({ "jsonrpc": "2.0", "id": request["id"], "error": error });
             }

@@ -13,8 +13,8 @@ mod token;
 mod trace;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
-    RejectionReason, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, IsOurs, NodeError, NodeFuture,
+    OnChainBalances, RejectionReason, ScanScope, TransactionStatus,
     error::ResponseError,
     hash::Hash,
     port,
@@ -230,6 +230,10 @@ impl ChainNode for EthereumNode {
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(token::unsupported_reason(self, token))
+    }
+
+    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
+        Box::pin(self.detect_freeze(query))
     }
 
     fn estimate<'a>(

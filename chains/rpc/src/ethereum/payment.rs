@@ -5,8 +5,13 @@ use super::{
     EthereumNode,
     quantity::{self, Quantity},
 };
-use crate::NodeError;
-use alloy_primitives::{Bytes, U128};
+use crate::{
+    FreezeQuery, NodeError,
+    abi::IERC20,
+    issuer_freeze::{ProbeOutcome, UNRELATED_ACCOUNT},
+};
+use alloy_primitives::{Bytes, U128, U256};
+use alloy_sol_types::SolCall;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
@@ -68,6 +73,29 @@ impl EthereumNode {
         .await
     }
 
+    /// See [`ChainNode::is_frozen`](crate::ChainNode::is_frozen).
+    pub(super) async fn detect_freeze(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        let unrelated = format!("0x{}", hex::encode(UNRELATED_ACCOUNT)).parse().ok();
+        query.is_singled_out(unrelated, |payment| self.probe(payment, query.tokens)).await
+    }
+
+    async fn probe(&self, payment: Payment, tokens: &Tokens) -> Result<ProbeOutcome, NodeError> {
+        let (Some(token), Ok(to)) = (tokens.get(payment.asset), payment.to.as_str().parse()) else {
+            return Ok(ProbeOutcome::Inconclusive);
+        };
+        let data = Bytes::from(IERC20::transferCall { to, value: U256::ZERO }.abi_encode());
+        let call = json!({ "from": payment.to, "to": token.id.contract(), "data": data });
+        match self.returns_false(&call).await {
+            Ok(false) => Ok(ProbeOutcome::Accepted),
+            Ok(true) => Ok(ProbeOutcome::Refused),
+            Err(NodeError::Rejected { code, message, .. }) if is_revert(code, &message) => {
+                Ok(ProbeOutcome::Refused)
+            }
+            Err(NodeError::Rejected { .. }) => Ok(ProbeOutcome::Inconclusive),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Detects token contracts that return `false` instead of reverting. Empty return data counts
     /// as success, because some tokens return nothing.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
@@ -87,16 +115,20 @@ impl EthereumNode {
     }
 }
 
+/// Returns whether the contract itself refused a call, as opposed to the sender lacking funds or gas.
+/// Old Solidity compilers use an invalid opcode or jump instead of `REVERT`.
+fn is_revert(code: i64, message: &str) -> bool {
+    let message = message.to_lowercase();
+    let words = ["revert", "vm execution error", "invalid opcode", "jump destination"];
+    code == REVERTED || words.iter().any(|words| message.contains(words))
+}
+
 /// Returns whether an error comes from executing the call rather than from the node. Matches the
 /// messages of geth, Nethermind, Besu and anvil, because not all of them use [`REVERTED`].
 pub(super) fn is_call_error(code: i64, message: &str) -> bool {
     let message = message.to_lowercase();
     let words = [
-        "revert",
-        "vm execution error",
         "evm error",
-        "invalid opcode",
-        "jump destination",
         "stack underflow",
         "stack limit reached",
         "max call depth exceeded",
@@ -113,7 +145,7 @@ pub(super) fn is_call_error(code: i64, message: &str) -> bool {
         "insufficient balance for transfer",
         "upfront cost exceeds",
     ];
-    code == REVERTED || words.iter().any(|words| message.contains(words))
+    is_revert(code, &message) || words.iter().any(|words| message.contains(words))
 }
 
 #[cfg(test)]

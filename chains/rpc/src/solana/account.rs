@@ -7,7 +7,7 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    NodeError, ScanScope,
+    FreezeQuery, NodeError, ScanScope,
     collector::PaymentCollector,
     port::{OnChainBalance, OnChainBalances},
     progress::PARALLEL_READS,
@@ -217,23 +217,29 @@ impl SolanaNode {
                 return Ok(Estimate::Fails { reason: format!("the token isn't supported: {why}") });
             }
         }
-        if !payment.asset.is_native() && self.is_frozen(from, payment, tokens).await? {
+        if !payment.asset.is_native()
+            && self.is_any_frozen(&[from, &payment.to], payment.asset, tokens).await?
+        {
             let reason = "the token's issuer has frozen the account that pays, or the payee's";
             return Ok(Estimate::Fails { reason: reason.to_owned() });
         }
         Ok(Estimate::Succeeds { gas: 0 })
     }
 
-    /// Returns whether the payer's or the payee's token account is frozen.
-    async fn is_frozen(
+    /// See [`ChainNode::is_frozen`](crate::ChainNode::is_frozen).
+    pub(super) async fn detect_freeze(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        self.is_any_frozen(&[query.holder], query.asset, query.tokens).await
+    }
+
+    /// Returns whether the token account of any of these owners is frozen.
+    async fn is_any_frozen(
         &self,
-        from: &Address,
-        payment: &Payment,
+        owners: &[&Address],
+        token: Asset,
         tokens: &Tokens,
     ) -> Result<bool, NodeError> {
-        let token_accounts =
-            [from, &payment.to].into_iter().flat_map(|owner| self.asset_accounts(owner, tokens));
-        let paid = token_accounts.filter(|(_, asset, _)| *asset == payment.asset);
+        let token_accounts = owners.iter().flat_map(|owner| self.asset_accounts(owner, tokens));
+        let paid = token_accounts.filter(|(_, asset, _)| *asset == token);
         let asset_accounts: Vec<_> = paid.map(|(_, _, place)| place).collect();
         let (_, accounts) = self.accounts(&asset_accounts).await?;
         Ok(accounts.iter().flatten().any(Account::is_frozen))

@@ -13,7 +13,7 @@ mod block;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -257,6 +257,10 @@ impl ChainNode for SolanaNode {
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(Self::unsupported_reason(self, token.id.contract()))
+    }
+
+    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
+        Box::pin(self.detect_freeze(query))
     }
 
     fn estimate<'a>(

@@ -4,7 +4,10 @@
 //! 1 on chain, but nonce 0 in the event log.
 
 use super::{CONTRACT_NOT_FOUND, StarknetNode, at, felt::Felt};
-use crate::{NodeError, ScanScope, port::OnChainBalances, progress::PARALLEL_READS};
+use crate::{
+    FreezeQuery, NodeError, ScanScope, issuer_freeze::ProbeOutcome, port::OnChainBalances,
+    progress::PARALLEL_READS,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
@@ -94,6 +97,20 @@ impl StarknetNode {
         let gas = fee_estimation.l2_gas_consumed.units().and_then(|gas| u64::try_from(gas).ok());
         let gas = gas.ok_or_else(|| self.rpc.malformed(METHOD, "the gas exceeds 64 bits"))?;
         Ok(Estimate::Succeeds { gas })
+    }
+
+    /// See [`ChainNode::is_frozen`](crate::ChainNode::is_frozen).
+    pub(super) async fn detect_freeze(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        // Only deployed accounts can be simulated, so there is no unrelated one to compare with.
+        query.is_singled_out(None, |payment| self.probe(payment, query.tokens)).await
+    }
+
+    async fn probe(&self, payment: Payment, tokens: &Tokens) -> Result<ProbeOutcome, NodeError> {
+        Ok(match self.simulate_payment(&payment.to, &payment, tokens).await? {
+            Estimate::Succeeds { gas: 0 } => ProbeOutcome::Inconclusive,
+            Estimate::Succeeds { .. } => ProbeOutcome::Accepted,
+            Estimate::Fails { .. } => ProbeOutcome::Refused,
+        })
     }
 
     /// Reads all balances in `scope` as of its height. Fails if a reorg replaces that block

@@ -9,7 +9,7 @@ mod felt;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
     error::absent_if,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
@@ -94,6 +94,10 @@ impl ChainNode for StarknetNode {
             let unknown = || self.rpc.unavailable("it reports no valid gas prices");
             Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
         })
+    }
+
+    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
+        Box::pin(self.detect_freeze(query))
     }
 
     fn estimate<'a>(

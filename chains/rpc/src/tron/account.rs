@@ -4,8 +4,9 @@
 
 use super::TronNode;
 use crate::{
-    NodeError, ScanScope,
+    FreezeQuery, NodeError, ScanScope,
     abi::{IERC20, IRebasing},
+    issuer_freeze::{ProbeOutcome, UNRELATED_ACCOUNT},
     moved::{REBASING_TOKEN, units},
     port::OnChainBalances,
     progress::PARALLEL_READS,
@@ -16,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
-    tron::{contract, parse},
+    tron::{contract, encode, parse},
 };
 use strongroom_domain::{Address, Amount, Asset, Tokens};
 
@@ -39,7 +40,7 @@ struct Simulated {
 struct Verdict {
     #[serde(default)]
     result: bool,
-    /// The hex-encoded reason why execution failed.
+    /// The reason why execution failed, in hex or as plain text.
     message: Option<String>,
 }
 
@@ -118,9 +119,27 @@ impl TronNode {
         if result.result && message.is_none() {
             return Ok(Estimate::Succeeds { gas: energy_used });
         }
-        let reason = hex::decode(message.unwrap_or_default()).unwrap_or_default();
+        let message = message.unwrap_or_default();
+        let reason = hex::decode(&message).unwrap_or_else(|_| message.into_bytes());
         let reason = String::from_utf8_lossy(&reason).chars().take(300).collect();
         Ok(Estimate::Fails { reason })
+    }
+
+    /// See [`ChainNode::is_frozen`](crate::ChainNode::is_frozen).
+    pub(super) async fn detect_freeze(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        query
+            .is_singled_out(encode(&UNRELATED_ACCOUNT).ok(), |payment| {
+                self.probe(payment, query.tokens)
+            })
+            .await
+    }
+
+    async fn probe(&self, payment: Payment, tokens: &Tokens) -> Result<ProbeOutcome, NodeError> {
+        Ok(match self.simulate_payment(&payment.to, &payment, tokens).await? {
+            Estimate::Succeeds { .. } => ProbeOutcome::Accepted,
+            Estimate::Fails { reason } if reason.contains("REVERT") => ProbeOutcome::Refused,
+            Estimate::Fails { .. } => ProbeOutcome::Inconclusive,
+        })
     }
 
     /// Returns the solidified balances of these addresses. Nodes have no historical state, so each

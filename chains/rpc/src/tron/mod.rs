@@ -11,7 +11,7 @@ mod internal;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -124,6 +124,10 @@ impl ChainNode for TronNode {
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(self.detect_rebasing(token.id.contract()))
+    }
+
+    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
+        Box::pin(self.detect_freeze(query))
     }
 
     fn estimate<'a>(

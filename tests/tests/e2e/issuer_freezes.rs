@@ -1,0 +1,66 @@
+//! A token's issuer freezes two clients' addresses on anvil. It unfreezes one, and destroys the tokens
+//! at the other.
+
+use serde_json::{Value, json};
+use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::COIN;
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+const DEPOSITED: u128 = 100_000_000;
+
+/// The wallet has no gas station at first, so no failed sweep reveals the freezes.
+#[test]
+fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let token: Asset = "ethereum-dev/usdx".parse().unwrap();
+    let contract = node.deploy(COIN);
+    desk.admit(token, &format!("erc20:{contract}"));
+    let destination = strongroom.allowlisted_address(NETWORK);
+    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    strongroom.deposit(&house, amounts(NETWORK).0);
+    strongroom.deposit_token(&desk.in_token(&house, token), &contract, DEPOSITED);
+    let await_figures = |account: &str, expected: [u128; 3]| {
+        desk.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
+            let figures =
+                ["total", "frozen", "available"].map(|name| text(&response["account"], name));
+            figures == expected.map(|units| units.to_string())
+        });
+    };
+    let [thawed, seized] = [(); 2].map(|()| {
+        let client = desk.in_token(&desk.neighbor(&house), token);
+        node.freeze(&contract, &client.address);
+        node.pay_token(&contract, &client.address, DEPOSITED);
+        node.mine(CONFIRMED_DEPTH);
+        await_figures(&client.account, [DEPOSITED, DEPOSITED, 0]);
+        client
+    });
+    let is_told =
+        |alerts: &Value| alerts.to_string().matches("deposit_address_frozen").count() >= 2;
+    desk.initiator().wait("/alerts", TIMEOUT, is_told);
+
+    node.unfreeze(&contract, &thawed.address);
+    desk.keep_up(&house);
+    let request = desk.request_token(&seized.withdrawal(&destination, 95_000_000), token);
+    assert_eq!(desk.initiator().post("/transactions", &request).refused(), "account_overdraw");
+    // A deposit wakes the sweeps, which a policy change doesn't.
+    node.fund(&house.address, 1);
+    strongroom.collect(&house, token);
+    node.mine(FINALIZED_DEPTH);
+    await_figures(&thawed.account, [DEPOSITED, 0, DEPOSITED]);
+
+    node.destroy_balance(&contract, &seized.address);
+    node.mine(1);
+    let height = node.must("eth_blockNumber", json!([]));
+    let height = u64::from_str_radix(&height.as_str().unwrap()[2..], 16).unwrap();
+    let write_off = json!({ "write_off_frozen_balance": {
+        "wallet": house.wallet, "address": seized.address.to_lowercase(), "asset": token,
+        "amount": DEPOSITED.to_string(), "height": height, "account": seized.account,
+    } });
+    let opened = desk.initiator().post("/proposals", &json!({ "subject": write_off })).ok();
+    desk.approve(&text(&opened, "proposal"));
+    await_figures(&seized.account, [0; 3]);
+    strongroom.audit_and_stop();
+}

@@ -76,7 +76,8 @@ impl<'a> TransferContext<'a> {
         })
     }
 
-    fn decode(&self, attempt: &AttemptAuthorized) -> Result<DecodedTx, Refusal> {
+    /// Decodes one of the transfer's attempts.
+    pub fn decode(&self, attempt: &AttemptAuthorized) -> Result<DecodedTx, Refusal> {
         let family = family(self.wallet.active_wallet.network).map_err(invalid)?;
         family.decode(&self.wallet, &attempt.unsigned).map_err(invalid)
     }

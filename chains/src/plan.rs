@@ -64,6 +64,17 @@ pub trait Planner: ChainFamily {
         Some(false)
     }
 
+    /// Like [`Self::is_underpriced`], for the combined fee rate of a CPFP child and its parent.
+    fn is_package_underpriced(
+        &self,
+        _network: Network,
+        _parent: &Bytes,
+        _child: &Bytes,
+        _tx_params: &TxParams,
+    ) -> Option<bool> {
+        None
+    }
+
     /// Returns the current fee for a sweep with this many inputs. `None` on overflow, or if the
     /// network has no sweeps. On networks with gas, it is a lower bound of [`Self::simulated_fee`].
     fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &TxParams) -> Option<Amount>;
@@ -306,6 +317,12 @@ impl<'a> StuckTransfer<'a> {
                 parse(attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
             })
             .collect()
+    }
+
+    /// Returns the latest signed cancellation or CPFP child.
+    pub(crate) fn last_return(&self) -> Option<&'a AttemptAuthorized> {
+        let last = self.attempts.complete.values().rfind(|signed| signed.returns.is_some());
+        last.map(|signed| &signed.authorized)
     }
 
     /// Returns the latest attempt that makes the payment, on which a replacement is based.

@@ -437,9 +437,9 @@ pub enum RejectionReason {
     /// the same transfer. Alternatively, an input is unknown because a reorg removed the
     /// transaction that created it.
     Superseded,
-    /// A mempool transaction spends the same input and can't be replaced. The outcome is undecided
-    /// until that one confirms or is dropped. litecoind supports RBF only with
-    /// `-mempoolreplacement=1`.
+    /// Other mempool transactions are in the way, whatever the fee: one spends the same input and
+    /// can't be replaced, or the parent has too many descendants. This lasts until they confirm or
+    /// are dropped.
     Conflicting,
     /// The fee is too low to relay the transaction, or to replace an earlier one. It needs a fee
     /// bump.

@@ -143,6 +143,19 @@ impl Planner for Bitcoin {
         Some(rate? < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
+    fn is_package_underpriced(
+        &self,
+        network: Network,
+        parent: &Bytes,
+        child: &Bytes,
+        tx_params: &crate::TxParams,
+    ) -> Option<bool> {
+        let chain = Chain::for_network(network).ok()?;
+        let parse = |unsigned: &Bytes| UnsignedTx::parse(chain, unsigned.as_slice()).ok();
+        let rate = parse(parent)?.package_rate(&parse(child)?)?;
+        Some(rate < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
+    }
+
     fn sweep_fee(
         &self,
         key: &ActiveKey,
@@ -291,6 +304,10 @@ fn bump_single_key(
             replace(&earlier, owns, stuck.subtracts_fee(), bumped(bump, earlier.rate()))
         }
         Some(ReturnPurpose::Cancellation) => {
+            // It must also outbid the payment's descendants, whose fees are unknown. Raising the
+            // rate geometrically gets there in a few attempts.
+            let earlier = stuck.last_return().map(parse).transpose()?;
+            let bump = bumped(bump, earlier.and_then(|earlier| earlier.rate()));
             // Double-spends the payment's inputs to our change address, so only one can confirm.
             cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)
         }
@@ -300,10 +317,14 @@ fn bump_single_key(
                 .ok_or_else(|| PlanError::NotYet(reasons::transaction_parent_unsigned(parent)))?;
             // The child conflicts only with earlier children of this parent, so it needs to beat
             // only their fees.
-            let replaced =
-                stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
-            let bump = FeeBump { replaced, ..bump };
-            cpfp(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bump)
+            let last_child =
+                stuck.attempts.cpfp_children(parent).last().map(|child| &child.authorized);
+            let bump = FeeBump { replaced: last_child.map(|child| child.fee), ..bump };
+            let parent = parse(&signed.authorized)?;
+            let rate =
+                last_child.map(parse).transpose()?.and_then(|child| parent.package_rate(&child));
+            let rate = rate.or_else(|| parent.rate());
+            cpfp(&parent, owns, CHANGE, key_of(chain, context.key), bumped(bump, rate))
         }
     };
     let unsigned = unsigned.map_err(|error| fee_bump_error(chain.network, error))?;
@@ -325,6 +346,8 @@ fn bump_multisig(
             .map_err(PlanError::replacement_failed)
     };
     let unsigned = if stuck.cancels()? {
+        let earlier = stuck.last_return().map(parse).transpose()?;
+        let bump = bumped(bump, earlier.and_then(|earlier| earlier.rate()));
         multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)
     } else {
         let earlier = parse(stuck.payment()?)?;

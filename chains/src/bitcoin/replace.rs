@@ -97,6 +97,12 @@ impl UnsignedTx {
         rate(self.weight()?, self.fee().ok()?)
     }
 
+    /// Returns the combined fee rate of this transaction and its CPFP `child`.
+    pub(super) fn package_rate(&self, child: &Self) -> Option<SatPerKvb> {
+        let weight = WeightUnits(self.weight()?.0.checked_add(child.weight()?.0)?);
+        rate(weight, self.fee().ok()?.checked_add(child.fee().ok()?)?)
+    }
+
     /// Returns the index, address path and value of the change output, if there is one.
     pub(super) fn change(&self, owns: Ownership<'_>) -> Option<(usize, AddressPath, Sats)> {
         let outputs = self.psbt.unsigned_tx.output.iter().enumerate();
@@ -255,7 +261,10 @@ pub fn cpfp<K: Into<SpendCondition>>(
             max_fee: bump.max_fee,
         });
     }
-    return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(min, max))
+    // Change that can't reach the target rate still pays what it can.
+    let dust = dust_limit(chain, &Destination::P2tr([0; 32]).script());
+    let affordable = value.to_sat().saturating_sub(dust.ok_or(FeeBumpError::OutOfRange)?);
+    return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.min(affordable).clamp(min, max))
 }
 
 /// Builds a transaction that sends all of `utxos`, minus `fee`, to the address at `change`.

@@ -87,6 +87,9 @@ pub enum SelectionError {
 ///
 /// Change below the dust limit goes to the fee. If that would exceed the max fee, another UTXO is
 /// added so that the change is large enough for its own output.
+///
+/// Fee bumps never add inputs, so they are paid from the change. If that is too small to reach the
+/// max fee, the smallest UTXO that closes the gap is added, if there is one.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = SelectionTarget::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
@@ -103,6 +106,13 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
             let (change, fee) = goal.change_and_fee(inputs.len(), sum)?;
             if amount(fee) <= request.max_fee {
                 goal.check_dust(fee)?;
+                // If there is some change, the last free UTXO is better left for the next withdrawal.
+                if (change.is_none() || candidates.len() > 1)
+                    && let Some(utxo) = goal.bump_funding(&inputs, sum, candidates.as_slice())
+                {
+                    inputs.insert(&utxo.outpoint, utxo);
+                    continue;
+                }
                 let inputs = inputs.into_values().cloned().collect();
                 return Ok(CoinSelection { inputs, change: change.map(amount), fee: amount(fee) });
             }
@@ -188,6 +198,28 @@ impl<'a> SelectionTarget<'a> {
             return Err(SelectionError::TooLarge);
         }
         fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)
+    }
+
+    /// Returns the smallest of `unused` (sorted largest first) that lets the change fund fee bumps up
+    /// to the max fee. `None` if `inputs`, which total `sum`, already do, or if no UTXO would.
+    fn bump_funding<'u>(
+        &self,
+        inputs: &BTreeMap<&OutPoint, &Utxo>,
+        sum: u64,
+        unused: &[&'u Utxo],
+    ) -> Option<&'u Utxo> {
+        let SelectionRequest { chain, subtract_fee, max_fee, .. } = *self.request;
+        let fee = self.min_fee(inputs.len().checked_add(1)?, true).ok()?;
+        // Bitcoin Cash has no fee bumps, and with `subtract_fee` the recipient pays for them.
+        if chain.cash || subtract_fee || amount(fee) >= max_fee {
+            return None;
+        }
+        let target = max_fee.checked_add(amount(self.amount.checked_add(self.min_change)?))?;
+        let gap = target.checked_sub(amount(sum)).filter(|gap| !gap.is_zero())?;
+        unused
+            .iter()
+            .copied()
+            .rfind(|utxo| utxo.amount >= gap && !inputs.contains_key(&utxo.outpoint))
     }
 
     /// Returns the total that the inputs must reach, given their count and current `sum`.

@@ -117,6 +117,10 @@ strongroom_domain::define_reasons! {
         "the transaction is stuck, because the node rejects it ({rejection})",
         next "Find out why, or propose to cancel the transfer. If another transaction spent its \
          UTXOs, include that transaction's ID";
+    stuck_behind_mempool_conflict() =
+        "the node rejects the latest attempt at any fee, because of other transactions in its \
+         mempool",
+        next "Wait until they confirm or are dropped. The server retries automatically";
     foreign_transaction_confirmed() =
         "the transfer can no longer confirm, because a conflicting transaction created outside \
          Strongroom did",

@@ -21,6 +21,7 @@
 mod batch;
 mod call;
 mod cosigners;
+mod cpfp;
 mod destination;
 mod give_up;
 mod overdue;

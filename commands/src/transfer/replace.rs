@@ -5,9 +5,7 @@
 //! the wallet.
 
 use super::{
-    Transfers,
-    submit::searchable,
-    wait_for_key,
+    Transfers, wait_for_key,
     watch::{OnChain, Watching},
 };
 use crate::worker::{Next, StateReason, StepError};
@@ -52,7 +50,7 @@ impl Transfers {
         on_chain: OnChain,
         watching: &mut Watching,
     ) -> Result<Next, StepError> {
-        // If the current attempt is a child, the payment itself is replaced, and not the child.
+        // A child can't help a payment that the node has dropped, so then the payment is replaced.
         let returns = attempts.returns.filter(|returns| *returns == ReturnPurpose::Cancellation);
         match on_chain {
             OnChain::Rejected(rejection) => {
@@ -67,9 +65,13 @@ impl Transfers {
                 self.rejected(id, attempts, &repeated.unwrap_or(rejection)).await
             }
             OnChain::InMempool { tip } => {
-                let is_cpfp = matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }));
-                let is_stuck = !is_cpfp && self.is_stuck(tip, watching);
-                if is_stuck && self.is_underpriced(attempts).await? {
+                if self.is_stuck(tip, watching) && self.is_underpriced(attempts).await? {
+                    let is_cpfp = matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }));
+                    let returns = if is_cpfp {
+                        self.next_child(id, attempts, watching).await?
+                    } else {
+                        returns
+                    };
                     return self.replace(id, attempts, returns).await;
                 }
                 self.wait_in_mempool(attempts).await
@@ -285,43 +287,20 @@ impl Transfers {
         self.signers.choose(attempts.current.key, participants, threshold)
     }
 
-    /// Returns the newest signed attempt that waits in the mempool and can have a child. Used if the node doesn't
-    /// accept replacements. If the amount includes the fee, there is none, because a child's fee would come
-    /// out of other clients' change.
-    pub(super) async fn parent_in_mempool(
-        &self,
-        attempts: &Attempts,
-        watching: &mut Watching,
-    ) -> Result<Option<u32>, StepError> {
-        let network = attempts.request.intent.network();
-        let node = self.node(network)?;
-        let tip = self.tip(network)?.height;
-        if attempts.returns.is_some() || attempts.request.intent.subtract_fee {
-            return Ok(None);
-        }
-        for (number, earlier) in attempts.complete.iter().rev() {
-            let is_current = *number == attempts.current.attempt;
-            if is_current
-                || earlier.returns.is_some()
-                || attempts.cpfp_children(*number).count() > 0
-            {
-                continue;
-            }
-            let transaction = searchable(&earlier.signed, tip, watching);
-            let status = node.status(&transaction.signed.id, transaction.search_from).await?;
-            if status == TransactionStatus::InMempool {
-                return Ok(Some(*number));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Whether the current fees are higher than the current attempt's.
-    async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
+    /// Whether the current attempt pays less than the market rate. A child counts with its parent.
+    pub(super) async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let family = planner(network)?;
         let tx_params = self.nodes.tx_params(network).await?;
-        Ok(family.is_underpriced(network, &attempts.current.unsigned, &tx_params).unwrap_or(false))
+        let current = &attempts.current.unsigned;
+        let is_underpriced = if let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns
+            && let Some(parent) = attempts.complete.get(&parent)
+        {
+            family.is_package_underpriced(network, &parent.authorized.unsigned, current, &tx_params)
+        } else {
+            family.is_underpriced(network, current, &tx_params)
+        };
+        Ok(is_underpriced.unwrap_or(false))
     }
 }
 

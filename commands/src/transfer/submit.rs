@@ -11,7 +11,7 @@ use strongroom_chains::SignedTx;
 use strongroom_domain::{
     Command, TransferId,
     governance::Role,
-    transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
+    transfer::{AttemptSigned, Attempts, SignedAttempt},
 };
 use strongroom_rpc::{
     BroadcastOutcome, BroadcastRejection, ChainNode, NodeError, RejectionReason, TransactionStatus,
@@ -45,6 +45,9 @@ impl Transfers {
             let command = Command::RecordBroadcast { transfer: id, attempt: signed.attempt };
             return self.execute(command).await;
         };
+        if let Some(next) = self.cpfp_after_rejection(id, attempts, &rejection, watching).await? {
+            return Ok(next);
+        }
         let repeated = self.rejected_again(attempts, &rejection, watching).await?;
         match rejection.reason {
             // The fees or the expiry with which it was planned are too old.
@@ -52,17 +55,8 @@ impl Transfers {
                 Some(rejection) => self.rejected(id, attempts, &rejection).await,
                 None => self.replace_expired(id, attempts, attempts.returns).await,
             },
-            // The mempool has a transaction with the same input, which can't be replaced. If that is an earlier
-            // attempt, a child can pay for it.
-            RejectionReason::Conflicting => {
-                match self.parent_in_mempool(attempts, watching).await? {
-                    Some(parent) => {
-                        self.replace(id, attempts, Some(ReturnPurpose::Cpfp { parent })).await
-                    }
-                    None => self.rejected(id, attempts, &rejection).await,
-                }
-            }
-            RejectionReason::Superseded
+            RejectionReason::Conflicting
+            | RejectionReason::Superseded
             | RejectionReason::InsufficientFunds
             | RejectionReason::Undeliverable
             | RejectionReason::Invalid => self.rejected(id, attempts, &rejection).await,
@@ -90,6 +84,11 @@ impl Transfers {
             && let Some(alert) = self.excluded_by_others(id, attempts).await?
         {
             return Ok(alert);
+        }
+        if rejection.reason == RejectionReason::Conflicting {
+            let reason =
+                reasons::stuck_behind_mempool_conflict().with_diagnostic(&rejection.message);
+            return Ok(self.alert(reason, Role::Initiator));
         }
         if rejection.reason == RejectionReason::Undeliverable {
             let reason =

@@ -321,15 +321,30 @@ impl ChainLook<'_> {
             return Ok(OnChain::Over(self.transfers.in_block(height)));
         }
         if is_in_mempool {
-            for cpfp in cpfp_children {
-                // The node may have lost it. If it rejects it, the parent still waits for a block.
-                let rejection = submit(self.node, &self.transaction(cpfp, watching)).await?;
-                tracing::debug!(transfer = %self.id, ?rejection, "submitted a CPFP child again");
-            }
+            // The node may have lost the child. If it rejects them all, the parent can still confirm.
+            self.submit_newest_child(cpfp_children, watching).await?;
             watching.seen_in_mempool(self.tip.clone());
             return Ok(OnChain::InMempool { tip: self.tip.height });
         }
         self.submit_again(missing, watching).await
+    }
+
+    /// Submits CPFP children, newest first, until the node has one. Otherwise returns why it
+    /// rejected the newest.
+    async fn submit_newest_child(
+        &self,
+        children: &[&SignedAttempt],
+        watching: &mut Watching,
+    ) -> Result<Option<BroadcastRejection>, StepError> {
+        let mut newest_rejection = None;
+        for child in children.iter().rev() {
+            let Some(rejection) = submit(self.node, &self.transaction(child, watching)).await?
+            else {
+                return Ok(None);
+            };
+            newest_rejection.get_or_insert(rejection);
+        }
+        Ok(newest_rejection)
     }
 
     fn transaction(&self, attempt: &SignedAttempt, watching: &mut Watching) -> Transaction {
@@ -435,26 +450,21 @@ impl ChainLook<'_> {
         watching: &mut Watching,
     ) -> Result<Option<Command>, StepError> {
         let mut cpfp = None;
-        let mut is_pending = false;
+        let children: Vec<_> = self.attempts.cpfp_children(payment.number()).collect();
         // A child's fee is a part of what the payment cost, so the payment waits until its child is final.
-        for attempt in self.attempts.cpfp_children(payment.number()) {
-            match self.status(attempt, watching).await? {
-                (Finality::Confirmed(block), transaction) => {
-                    cpfp = Some(ConfirmedAttempt { attempt, transaction, block });
-                    break;
-                }
-                (Finality::InBlock { .. } | Finality::InMempool, _) => is_pending = true,
-                (Finality::Missing, transaction) => {
-                    is_pending = true;
-                    if let Some(rejection) = submit(self.node, &transaction).await? {
-                        let reason =
-                            reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
-                        return Err(StepError::Failed(reason));
-                    }
-                }
+        for &attempt in children.iter().rev() {
+            if let (Finality::Confirmed(block), transaction) =
+                self.status(attempt, watching).await?
+            {
+                cpfp = Some(ConfirmedAttempt { attempt, transaction, block });
+                break;
             }
         }
-        if cpfp.is_none() && is_pending {
+        if cpfp.is_none() && !children.is_empty() {
+            if let Some(rejection) = self.submit_newest_child(&children, watching).await? {
+                let reason = reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
+                return Err(StepError::Failed(reason));
+            }
             return Ok(None);
         }
         let mut fee = payment.cost();

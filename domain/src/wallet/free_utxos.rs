@@ -34,7 +34,7 @@ struct ByAmount {
 /// input weighs at least 230.
 const MAX_INPUTS: usize = 2_000;
 
-/// The number of candidates offered beyond those needed, so that coin selection can avoid change.
+/// The number of candidates offered beyond those needed, so that coin selection has a choice.
 const EXTRA_UTXOS: usize = 100;
 
 /// Returns the lowest index key with this amount, for use as a range bound.

@@ -28,19 +28,28 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         // From btcd.
         "orphan transaction",
     ];
-    // The second message is btcd's, and the third is bchd's.
-    const CONFLICTING: [&str; 3] =
-        ["txn-mempool-conflict", "already spent in mempool", "already spent by transaction"];
-    const LOW_FEE_ERRORS: [&str; 9] = [
+    const CONFLICTING: [&str; 7] = [
+        "txn-mempool-conflict",
+        "too many potential replacements",
+        // The limits on related transactions, before and since the cluster mempool.
+        "too-long-mempool-chain",
+        "too-large-cluster",
+        // From btcd.
+        "already spent in mempool",
+        "evicts more transactions than permitted",
+        // From bchd.
+        "already spent by transaction",
+    ];
+    const LOW_FEE_ERRORS: [&str; 8] = [
         "min relay fee not met",
         "mempool min fee not met",
+        // Also matches the "insufficient feerate" of the cluster mempool.
         "insufficient fee",
         "mempool full",
         // The remaining messages are btcd's.
         "under the required",
         "insufficient priority",
         "insufficient absolute fee",
-        "insufficient fee rate",
         "rate limiter due to low fees",
     ];
     if ![DESERIALIZATION, VERIFY_ERROR, VERIFY_REJECTED, ALREADY_IN_CHAIN].contains(&code) {
@@ -63,6 +72,23 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
 #[cfg(test)]
 mod tests {
     use super::{RejectionReason, Verdict, verdict};
+
+    #[test]
+    fn pinning_is_not_mistaken_for_an_invalid_transaction() {
+        use RejectionReason::{Conflicting, FeeTooLow};
+        let diagram = "replacement-failed, insufficient feerate: does not improve feerate diagram";
+        for (message, expected) in [
+            ("insufficient fee, rejecting replacement 31cb", FeeTooLow),
+            (diagram, FeeTooLow),
+            ("31cb: replacement transaction has an insufficient fee rate", FeeTooLow),
+            ("too many potential replacements", Conflicting),
+            ("too-long-mempool-chain", Conflicting),
+            ("too-large-cluster", Conflicting),
+            ("31cb: replacement transaction evicts more transactions than permitted", Conflicting),
+        ] {
+            assert_eq!(verdict(-26, message), Some(Verdict::Rejected(expected)), "{message}");
+        }
+    }
 
     #[test]
     fn bchds_conflict_is_not_taken_for_an_invalid_transaction() {

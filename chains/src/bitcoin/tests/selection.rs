@@ -202,3 +202,23 @@ fn a_payment_has_no_more_inputs_than_its_signers_can_sign() {
     assert_eq!(select(&request_for(25_000)).unwrap().inputs.len(), 3);
     assert_eq!(select(&request_for(35_000)), Err(SelectionError::TooLarge));
 }
+
+#[test]
+fn the_smallest_sufficient_utxo_is_added_to_fund_fee_bumps() {
+    let utxos = [utxo(1, 100_000), utxo(2, 50_000), utxo(3, 9_000), utxo(4, 2_000)];
+    let spent = |amount, adjust: fn(&mut SelectionRequest<'_>)| {
+        let mut wanted = request(bitcoin(), TO, amount, &utxos);
+        wanted.max_fee = sats(5_000);
+        adjust(&mut wanted);
+        select(&wanted).unwrap().inputs.iter().map(|utxo| utxo.amount.units()).sum::<u128>()
+    };
+    // The change must stay above the dust limit of 330 at the max fee.
+    assert_eq!(spent(94_670, |_| ()), 100_000);
+    assert_eq!(spent(94_671, |_| ()), 102_000);
+    assert_eq!(spent(99_700, |_| ()), 109_000);
+    // It is only a preference, so it never makes a selection fail.
+    assert_eq!(spent(99_700, |wanted| wanted.max_inputs = 1), 100_000);
+    assert_eq!(spent(99_700, |wanted| wanted.max_fee = sats(399)), 100_000);
+    assert_eq!(spent(99_700, |wanted| wanted.max_fee = sats(60_000)), 100_000);
+    assert_eq!(spent(99_000, |wanted| wanted.subtract_fee = true), 100_000);
+}

@@ -238,3 +238,20 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn a_child_reaches_the_target_rate_or_pays_what_the_change_allows() {
+    let wallet = TestWallet::on(Network::BITCOIN);
+    let parent = wallet.example();
+    let child_at = |rate| {
+        let bump = FeeBump { rate: SatPerKvb(rate), max_fee: sats(1_000_000), replaced: None };
+        cpfp(&parent, &|address| wallet.owns(address), CHANGE, |path| Some(public_key(path)), bump)
+            .unwrap()
+    };
+    // Rounding down would make the server bump the child again in a calm market.
+    for rate in [9_000, 9_001, 33_333] {
+        assert!(parent.package_rate(&child_at(rate)).unwrap() >= SatPerKvb(rate), "{rate}");
+    }
+    // The change is 39,716, and the dust limit 330.
+    assert_eq!(child_at(500_000).fee(), Ok(sats(39_386)));
+}

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 
 use super::start;
@@ -92,30 +92,71 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     strongroom.audit();
 }
 
-#[test]
-fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
-    // litecoind's default.
-    let networks = Networks { litecoin: Core::litecoind(), ..Networks::without_bitcoin() };
-    let (strongroom, payments) = start(networks, NETWORK, 1);
+/// Spends the payee's output in a large transaction, whose fee a replacement would have to exceed.
+fn pin(node: &Core, txid: &str, payment: &Payment) {
+    // BIP 69 puts the payment before the larger change.
+    let inputs = json!([{ "txid": txid, "vout": 0 }]);
+    let share = format!("0.{:08}", (payment.amount - 4_000) / 60);
+    let outputs: Vec<_> = (0..60).map(|_| json!({ node.new_address(): share })).collect();
+    let unsigned = node.must("createrawtransaction", json!([inputs, outputs]));
+    let signed = node.must("signrawtransactionwithwallet", json!([unsigned]));
+    node.must("sendrawtransaction", json!([signed["hex"]]));
+}
+
+/// Makes a cheap withdrawal, pins it and raises its max fee. Returns the transfer once the node has
+/// rejected the replacement (attempt 2) and accepted a child (attempt 3).
+fn pinned_with_child(strongroom: &Deployment, payment: &Payment, max_fee: u128) -> String {
     let desk = &strongroom.desk;
-    let transfer = desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
-    let first = desk.await_attempt(&transfer, 1, "broadcast_at");
-    desk.waits_for(&transfer, "plan_above_max_fee");
-    desk.raise_max_fee(&transfer, RAISED);
-    // The node refuses the replacement. It is signed, so the server watches for it too.
-    desk.await_attempt(&transfer, 2, "signed_at");
-    let cpfp = desk.await_attempt(&transfer, 3, "broadcast_at");
-    assert_eq!(cpfp["purpose"], "cpfp");
-    let parent = text(&first, "txid");
-    let cpfp_id = text(&cpfp, "txid");
-    let mut there = pool(&strongroom);
-    there.sort();
-    let mut expected = vec![parent.clone(), cpfp_id];
-    expected.sort();
-    assert_eq!(there, expected);
+    let transfer = desk.start_withdrawal(&payment.with_max_fee(CHEAP));
+    let parent = desk.await_attempt(&transfer, 1, "broadcast_at");
+    pin(&strongroom.networks.litecoin, &text(&parent, "txid"), payment);
+    desk.raise_max_fee(&transfer, max_fee);
+    let child = desk.await_attempt(&transfer, 3, "broadcast_at");
+    assert_eq!(child["purpose"], "cpfp");
+    assert!(pool(strongroom).contains(&text(&child, "txid")));
+    transfer
+}
+
+/// Mines the mempool, and asserts that the first attempt confirmed with attempt `child`, out of
+/// `attempts` in total.
+fn assert_confirms_with(strongroom: &Deployment, transfer: &str, child: usize, attempts: usize) {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["txid"], parent.as_str());
-    assert_eq!(fee_paid(&story), fee_of(&first) + fee_of(&cpfp), "for both together");
+    let details = strongroom.desk.wait_for(transfer, &["confirmed"]);
+    let made = details["attempts"].as_array().unwrap();
+    assert_eq!(made.len(), attempts, "{details}");
+    assert_eq!(details["transaction"]["txid"], made[0]["txid"]);
+    assert_eq!(fee_paid(&details), fee_of(&made[0]) + fee_of(&made[child - 1]));
+}
+
+#[test]
+fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
+    let (strongroom, payments) = start(Networks::with_rbf(), NETWORK, 1);
+    let transfer = pinned_with_child(&strongroom, &payments[0], RAISED);
+    assert_confirms_with(&strongroom, &transfer, 3, 3);
+
+    let transfer = pinned_with_child(&strongroom, &payments[1], 3 * CHEAP);
+    strongroom.desk.waits_for(&transfer, "stuck_at_max_fee");
+    strongroom.desk.raise_max_fee(&transfer, RAISED);
+    strongroom.desk.await_attempt(&transfer, 4, "broadcast_at");
+    assert_confirms_with(&strongroom, &transfer, 4, 4);
+    strongroom.audit();
+}
+
+/// This is litecoind's default.
+#[test]
+fn if_the_node_refuses_replacements_the_first_child_pays_the_fee() {
+    let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
+    let transfer = pinned_with_child(&strongroom, &payments[0], 3 * CHEAP);
+    strongroom.desk.raise_max_fee(&transfer, RAISED);
+    strongroom.desk.waits_for(&transfer, "stuck_behind_mempool_conflict");
+    assert_confirms_with(&strongroom, &transfer, 3, 4);
+
+    // Nor can a cancellation displace a payment.
+    let transfer = strongroom.desk.start_withdrawal(&payments[1]);
+    strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.desk.cancel_stuck(&transfer);
+    strongroom.desk.waits_for(&transfer, "stuck_behind_mempool_conflict");
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    strongroom.desk.wait_for(&transfer, &["confirmed"]);
     strongroom.audit();
 }

@@ -19,7 +19,7 @@ use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Reason, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    max_cancellation_fee, reasons,
+    fan_out_amounts, max_cancellation_fee, reasons,
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
@@ -147,9 +147,9 @@ impl<'a> TransferContext<'a> {
         attempt: &AttemptAuthorized,
     ) -> Result<(), Refusal> {
         let request = &self.attempts.request;
-        // A consolidation has only a change output, and `decode` has already verified that it goes
-        // to the wallet's change address.
-        if request.is_consolidation() && decoded.payments.is_empty() {
+        // A consolidation or fan-out has only change outputs, and `decode` has already verified
+        // that they go to the wallet's change address.
+        if request.is_all_change() && decoded.payments.is_empty() {
             return Ok(());
         }
         if request.is_batch() {
@@ -272,6 +272,27 @@ fn not_reserved(
     }
 }
 
+/// Checks that a fan-out splits its UTXO evenly, and that no other transaction splits its change.
+/// Otherwise a compromised server could grind a wallet into UTXOs that aren't worth spending.
+fn check_change_outputs(attempts: &Attempts, decoded: &DecodedTx) -> Result<(), Refusal> {
+    let mut amounts = decoded.change_amounts.clone();
+    if !attempts.request.is_fan_out() || attempts.returns.is_some() {
+        if amounts.len() > 1 {
+            return Err(mismatch(reasons::transaction_change_split(amounts.len())));
+        }
+        return Ok(());
+    }
+    let intent = &attempts.request.intent;
+    let expected @ [share, ..] = fan_out_amounts(intent.amount_after_fee(decoded.cost)?);
+    let dust =
+        family(intent.network()).map_err(invalid)?.min_payment(intent.asset, &intent.destination);
+    amounts.sort_unstable();
+    if amounts == expected && dust.is_ok_and(|dust| share >= dust) {
+        return Ok(());
+    }
+    Err(mismatch(reasons::transaction_fan_out_mismatch(expected.len())))
+}
+
 /// Rejects a batch cancellation that has no change output, because the members' next withdrawals
 /// must spend that change (decision 0008). Otherwise a withheld attempt could still pay a member,
 /// and the other members' max fees would cover the loss.
@@ -349,7 +370,8 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         (Some(_), _) if decoded.payments.is_empty() => {}
         (Some(_), _) => return Err(mismatch(reasons::transaction_must_return_funds())),
     }
-    // Determine the worst-case cost, the applicable max fee and the funds spent. A CPFP child is
+    check_change_outputs(attempts, &decoded)?;
+    // Determine the worst-case cost and the funds spent. A CPFP child is
     // evaluated together with its parent, because it can't confirm alone.
     let (cost, max_fee, takes) = match attempts.returns {
         Some(ReturnPurpose::Cpfp { parent }) => {
@@ -518,7 +540,7 @@ fn check_arrival(
 ) -> Result<(), Refusal> {
     let request = &context.attempts.request;
     let has_outputs = request.intent.network().funds().has_utxos();
-    let adds_output = has_outputs && request.internal.is_some() && !request.is_consolidation();
+    let adds_output = has_outputs && request.internal.is_some() && !request.is_all_change();
     let Some(receiver) = context.receiver.filter(|_| adds_output) else { return Ok(()) };
     let family = family(receiver.active_wallet.network).map_err(invalid)?;
     let arrived = family.change(&receiver, &signed.raw).map_err(invalid)?;

@@ -324,6 +324,8 @@ pub struct DecodedTx {
     pub takes: BTreeMap<ConflictKey, Amount>,
     /// The change outputs that a CPFP child can spend.
     pub change: BTreeMap<ConflictKey, Amount>,
+    /// The native amount of every change output.
+    pub change_amounts: Vec<Amount>,
     /// The time after which no block can include the transaction. `None` if it never expires.
     pub expires: Option<Timestamp>,
     /// The messages to sign.

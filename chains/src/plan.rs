@@ -286,7 +286,7 @@ impl<'a> StuckTransfer<'a> {
     /// Returns whether a fee increase comes out of the payment rather than the change.
     pub(crate) fn subtracts_fee(&self) -> bool {
         let request = &self.attempts.request;
-        request.intent.subtract_fee && !request.is_consolidation()
+        request.intent.subtract_fee && !request.is_all_change()
     }
 
     /// Returns the UTXOs reserved for the transfer, which every attempt spends.

@@ -28,15 +28,18 @@ use strongroom_domain::{
     governance::Role,
     key::ActiveKey,
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
-    wallet::{ActiveWallet, AddressDerived, Funds, Wallet},
+    wallet::{ActiveWallet, AddressDerived, Funds, OutPoint, Wallet},
 };
 
 mod choice;
+mod fan_out;
 mod rejected;
 mod simulations;
 #[cfg(test)]
 mod tests;
 mod tiers;
+
+pub(crate) use fan_out::is_fan_out_imminent;
 
 /// The job. Its items are wallets that were rotated, hold something at clients' addresses, have too many UTXOs, or
 /// have too much or too little by their max balances.
@@ -47,6 +50,7 @@ mod tiers;
 /// | funds that are worth an internal transfer at today's fees | `RequestInternalTransfer`, which the job `transfers` carries out |
 /// | a token at a client's address that lacks the gas for that | `RequestInternalTransfer` of gas, once for each deposit |
 /// | a token whose contract would reject the internal transfer | request another internal transfer. Ask the node again after an hour |
+/// | a hot wallet with most of its value in one UTXO | `RequestInternalTransfer` of that UTXO: a fan-out |
 /// | a wallet above its max balance | `RequestInternalTransfer` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
 /// | the successor has no address for what it gets | `DeriveAddress` |
@@ -63,6 +67,8 @@ pub struct InternalTransfers {
 pub struct InternalTransferScratch {
     /// When a refill was last asked for.
     refill: Option<Timestamp>,
+    /// The UTXO and time of the last fan-out, so that one which fails isn't repeated at once.
+    fan_out: Option<(OutPoint, Timestamp)>,
     rejected: Rejected,
 }
 
@@ -74,7 +80,9 @@ impl Job for InternalTransfers {
     fn items(&self) -> Vec<WalletId> {
         let is_item = |state: &State, id: WalletId, wallet: &Wallet| {
             wallet.active().is_ok_and(|active_wallet| {
-                may_move(state, active_wallet) || tiers::is_out_of_range(state, id, active_wallet)
+                may_move(state, active_wallet)
+                    || fan_out::candidate(state, active_wallet).is_some()
+                    || tiers::is_out_of_range(state, id, active_wallet)
             })
         };
         self.bus.read(|state| {
@@ -84,6 +92,10 @@ impl Job for InternalTransfers {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<WalletId> {
+        // A new policy may add a gas station, or raise its limits.
+        if matches!(wakeup, Wakeup::Entry(Stream::Governance)) {
+            return self.items();
+        }
         if let Wakeup::Entry(Stream::Wallet(id)) = wakeup { vec![id] } else { vec![] }
     }
 
@@ -155,15 +167,21 @@ impl InternalTransfers {
             scratch.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
         }
+        let mut fan_out = None;
         if let Command::RequestInternalTransfer(requested) = &command {
             let InternalRequested { intent, internal } = requested;
             if let Some(reason) = probe_destination(&self.bus, &self.nodes, requested).await? {
                 scratch.rejected.add(intent.asset, internal.from, reason, self.bus.now());
                 return Ok(Next::Continue);
             }
+            let is_fan_out = TransferRequest::from(requested).is_fan_out();
+            fan_out = internal.utxos.first().filter(|_| is_fan_out).cloned();
         }
         match self.bus.record(command).await {
-            Ok(_) => Ok(Next::Continue),
+            Ok(_) => {
+                scratch.fan_out = fan_out.map(|utxo| (utxo, self.bus.now()));
+                Ok(Next::Continue)
+            }
             // The cause is a freeze, a quarantined key, or too little money for the fees.
             Err(CommandError::Refused(refusal)) => Ok(Next::Wait(
                 StateReason::new(reasons::internal_transfer_refused(refusal.reason))
@@ -279,8 +297,22 @@ fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
     }
 }
 
-/// Decides the next step within a wallet, or to its successor.
+/// Decides the next step within a wallet, or to its successor. A fan-out comes last.
 fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
+    Ok(match sweep_step(input)? {
+        Step::Done => fan_out::step(input)?,
+        // Dust that isn't worth consolidating must not prevent a fan-out.
+        Step::Wait(wait) => match fan_out::step(input)? {
+            Step::Done => Step::Wait(wait),
+            Step::Wait(_) if wait.alert.is_some() => Step::Wait(wait),
+            step @ (Step::Wait(_) | Step::AskPrice(_) | Step::Execute(_)) => step,
+        },
+        step @ (Step::AskPrice(_) | Step::Execute(_)) => step,
+    })
+}
+
+/// Decides the next sweep, consolidation or rotation transfer.
+fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, now, .. } = *input;
     let rejected = &input.scratch.rejected;
     if !may_move(state, from) {

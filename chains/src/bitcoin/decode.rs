@@ -23,6 +23,7 @@ impl UnsignedTx {
             payments,
             cost: self.fee()?,
             takes: takes(self.spends(), self.spent.iter().map(|(utxo, _)| utxo)),
+            change_amounts: change.values().copied().collect(),
             // On Bitcoin Cash the txid depends on the signatures, so before signing, the change has
             // no outpoint for a child to spend.
             change: if has_final_id { change } else { BTreeMap::new() },
@@ -52,8 +53,9 @@ impl multisig::UnsignedTx {
     /// The multisig counterpart of [`UnsignedTx::decode`].
     pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<DecodedTx, DecodeError> {
         let sign = self.signing_payloads(owns)?;
-        let (payments, _) = outputs(self.chain(), self.transaction(), owns)?;
+        let (payments, change) = outputs(self.chain(), self.transaction(), owns)?;
         Ok(DecodedTx {
+            change_amounts: change.into_values().collect(),
             payments,
             cost: self.fee()?,
             takes: takes(self.spends(), self.utxos_spent()),
@@ -74,7 +76,7 @@ fn takes<'a>(
     spends.map(ConflictKey::Output).zip(utxos.map(amount)).collect()
 }
 
-/// Splits the outputs into payments and at most one change output. An output to one of the wallet's
+/// Splits the outputs into payments and change. An output to one of the wallet's
 /// own deposit addresses counts as a payment.
 fn outputs(
     chain: &Chain,
@@ -89,14 +91,12 @@ fn outputs(
         let to = Destination::from_script(&paid.script_pubkey)
             .and_then(|destination| destination.address(chain).ok())
             .ok_or(DecodeError::UnknownScript { output })?;
-        if owns(&to).map(|path| path.branch) != Some(Branch::Change) {
-            let asset = chain.network.native_asset();
-            payments.push(Payment { asset, to, amount: amount(paid) });
-        } else if change.is_empty() {
+        if owns(&to).map(|path| path.branch) == Some(Branch::Change) {
             let outpoint = OutPoint { txid: txid.clone(), vout };
             change.insert(ConflictKey::Output(outpoint), amount(paid));
         } else {
-            return Err(DecodeError::SecondChange { output });
+            let asset = chain.network.native_asset();
+            payments.push(Payment { asset, to, amount: amount(paid) });
         }
     }
     if transaction.output.is_empty() {

@@ -12,6 +12,7 @@ mod address;
 mod build;
 mod cash;
 mod decode;
+mod fan_out;
 mod fee;
 mod message;
 pub mod multisig;
@@ -30,6 +31,7 @@ pub(crate) mod tests;
 
 pub use address::{Destination, address_of_script};
 pub use build::{BuildError, build, build_batch};
+pub use fan_out::fan_out;
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
 pub use network::{Chain, SatPerKvb};
 pub use plan::{BitcoinTxParams, CHANGE};

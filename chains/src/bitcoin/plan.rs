@@ -8,7 +8,7 @@
 use super::{
     Bitcoin, BuildError, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT,
     Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
-    WeightUnits, build, build_batch, cancel, cash, cpfp, fee,
+    WeightUnits, build, build_batch, cancel, cash, cpfp, fan_out, fee,
     multisig::{self, ScriptType},
     replace, select, weight_with,
 };
@@ -92,6 +92,9 @@ impl Planner for Bitcoin {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
+        if request.is_fan_out() {
+            return plan_fan_out(chain, payer, request, tx_params);
+        }
         let input_weight = input_weight(&payer.key)
             .ok_or_else(|| PlanError::Impossible(reasons::plan_key_unsupported(chain.network)))?;
         let selected = select_utxos(payer, request, input_weight, tx_params)?;
@@ -174,6 +177,35 @@ impl Planner for Bitcoin {
             None => MAX_SWEPT.min(max_inputs(key)),
         }
     }
+}
+
+/// Plans the first attempt of a fan-out. It never pays less than the market rate, because most of
+/// the wallet is unavailable until it confirms.
+fn plan_fan_out(
+    chain: &'static Chain,
+    payer: &Payer,
+    request: &TransferRequest,
+    tx_params: BitcoinTxParams,
+) -> Result<(PlannedTx, Spends), PlanError> {
+    let utxos = Utxos::for_request(payer, request)?.free;
+    if utxos.is_empty() {
+        return Err(PlanError::Impossible(reasons::plan_utxos_below_amount()));
+    }
+    let bump = FeeBump {
+        rate: SatPerKvb(tx_params.per_kvb),
+        max_fee: request.intent.amount,
+        replaced: None,
+    };
+    let unsigned = fan_out(chain, &utxos, CHANGE, key_of(chain, &payer.key), bump)
+        .map_err(PlanError::build_failed)?;
+    let fee = unsigned.fee().map_err(PlanError::build_failed)?;
+    if fee > request.intent.max_fee {
+        return Err(PlanError::above_max_fee(chain.network, fee, request.intent.max_fee));
+    }
+    Ok((
+        PlannedTx { unsigned: unsigned.to_bytes(), fee },
+        Spends::Utxos(unsigned.spends().collect()),
+    ))
 }
 
 /// Returns the UTXOs that the event log must reserve for a selection.
@@ -299,6 +331,10 @@ fn bump_single_key(
         UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
     };
     let unsigned = match stuck.returns {
+        None if stuck.attempts.request.is_fan_out() => {
+            let bump = bumped(bump, parse(stuck.payment()?)?.rate());
+            fan_out(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)
+        }
         None => {
             let earlier = parse(stuck.payment()?)?;
             replace(&earlier, owns, stuck.subtracts_fee(), bumped(bump, earlier.rate()))

@@ -79,9 +79,6 @@ pub enum DecodeError {
     /// An output's script has no address form. This includes `OP_RETURN` outputs.
     #[error("output {output} has a script without an address on this network")]
     UnknownScript { output: usize },
-    /// The transaction has more than one change output.
-    #[error("output {output} is a second change output: expected at most one")]
-    SecondChange { output: usize },
     /// The transaction has no outputs, so all its inputs would go to the fee.
     #[error("no outputs")]
     NoOutputs,

@@ -102,7 +102,7 @@ impl ChainFamily for Cardano {
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
-        let OutputSummary { payments, lovelace_with_tokens, total } =
+        let OutputSummary { payments, change_amounts, lovelace_with_tokens, total } =
             OutputSummary::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
@@ -119,6 +119,7 @@ impl ChainFamily for Cardano {
             spent.iter().map(|utxo| (ConflictKey::Output(utxo.outpoint.clone()), utxo.amount));
         Ok(DecodedTx {
             payments,
+            change_amounts,
             cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,
             takes: takes.collect(),
             expires,
@@ -161,17 +162,19 @@ impl ChainFamily for Cardano {
     ) -> Result<Vec<Utxo>, TransactionError> {
         let network = context.active_wallet.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
-        let Some((own, _)) = context.active_wallet.address_at(CHANGE) else {
-            return Ok(Vec::new());
-        };
-        let own = address::parse(network, own.as_str()).map_err(bad)?;
+        let chain = Chain::for_network(network)?;
         let txid: Txid = hex::encode(transaction.id()?).into();
-        let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
-        let utxo = |(vout, output): (u32, &CardanoOutput)| {
+        // Every address that `decode` accepts as change counts, or its funds would go untracked.
+        let outputs = (0..).zip(&transaction.outputs).filter_map(|(vout, output)| {
+            let to = output::payee(chain, output).ok()?;
+            let path = context.active_wallet.addresses.get(&to)?.path;
+            (path.branch == Branch::Change).then_some((vout, output, path))
+        });
+        let utxo = |(vout, output, path): (u32, &CardanoOutput, AddressPath)| {
             let outpoint = OutPoint { txid: txid.clone(), vout };
             let amount = Amount::new(output.lovelace.into());
             let tokens = output::tokens(context, output)?;
-            Ok(Utxo { outpoint, amount, tokens, path: CHANGE })
+            Ok(Utxo { outpoint, amount, tokens, path })
         };
         outputs.map(utxo).collect()
     }
@@ -213,6 +216,8 @@ fn sign(
 struct OutputSummary {
     /// The payments, excluding change and `lovelace_with_tokens`.
     payments: Vec<Payment>,
+    /// The ADA in each change output.
+    change_amounts: Vec<Amount>,
     /// The ADA that accompanies a token payment.
     lovelace_with_tokens: Amount,
     /// The sum of all outputs and the fee, by asset.
@@ -229,7 +234,7 @@ impl OutputSummary {
         let pays_token = context.intent.is_some_and(|intent| !intent.asset.is_native());
         let mut payments = Vec::new();
         let mut lovelace_with_tokens = Amount::ZERO;
-        let mut has_change = false;
+        let mut change_amounts = Vec::new();
         let mut total = vec![(native, Amount::new(transaction.fee.into()))];
         for output in &transaction.outputs {
             let to = output::payee(chain, output)?;
@@ -238,10 +243,7 @@ impl OutputSummary {
             total.push((native, lovelace));
             total.extend(tokens.clone());
             if context.path_of(&to).is_some_and(|path| path.branch == Branch::Change) {
-                if has_change {
-                    return Err(bad("it has a second change output: expected at most one"));
-                }
-                has_change = true;
+                change_amounts.push(lovelace);
                 continue;
             }
             if pays_token && !tokens.is_empty() {
@@ -254,7 +256,7 @@ impl OutputSummary {
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             payments.extend(tokens.into_iter().map(payment));
         }
-        Ok(Self { payments, lovelace_with_tokens, total: sum_by_asset(total)? })
+        Ok(Self { payments, change_amounts, lovelace_with_tokens, total: sum_by_asset(total)? })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Network, Spends, Tokens,
+    Amount, Network, Spends, Tokens, fan_out_amounts,
     key::{ActiveKey, Protocol},
     reason::AssetAmount,
     reasons,
@@ -74,6 +74,9 @@ impl Planner for Cardano {
             Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, tx_params)?;
         let utxos = Utxos::for_request(payer, request)?;
         let max_fee = lovelace(intent.max_fee);
+        if request.is_fan_out() {
+            return builder.fan_out(&utxos.free, max_fee);
+        }
         if request.is_automatic() {
             // An automatic internal transfer also moves any tokens in its UTXOs.
             let pays = builder.pays(request, &utxos.free)?;
@@ -125,6 +128,9 @@ impl Planner for Cardano {
         let tier = context.active_wallet.tier;
         let builder = Builder::new(context.key, context.tokens, intent.network(), tier, tx_params)?;
         let utxos = stuck.reserved(context)?;
+        if request.is_fan_out() && !stuck.cancels()? {
+            return Ok(builder.fan_out(&utxos, max_fee)?.0);
+        }
         let moved_utxos = if request.is_automatic() { utxos.as_slice() } else { &[] };
         let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_utxos)?) };
         Ok(builder.build(&utxos, pays.as_ref(), max_fee, max_fee)?.0)
@@ -308,6 +314,36 @@ impl<'a> Builder<'a> {
             )?,
         };
         let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(amount_overflow)?;
+        self.finish(&transaction, utxos, cost, max_fee)
+    }
+
+    /// Builds a fan-out of `utxos`, which must hold no tokens.
+    fn fan_out(&self, utxos: &[Utxo], max_fee: u64) -> Result<(PlannedTx, Spends), PlanError> {
+        let split = |total: u64| {
+            let output = |share| CardanoOutput {
+                to: self.change.clone(),
+                lovelace: lovelace(share),
+                tokens: Bundle::new(),
+            };
+            Vec::from(fan_out_amounts(Amount::new(total.into())).map(output))
+        };
+        let (total, _) = self.sums(utxos)?;
+        let draft = self.draft(utxos, split(total))?;
+        let fee = self.fee(&draft)?;
+        let rest = total
+            .checked_sub(fee)
+            .ok_or_else(|| PlanError::Impossible(reasons::plan_utxos_below_amount()))?;
+        self.finish(&Transaction { outputs: split(rest), fee, ..draft }, utxos, fee, max_fee)
+    }
+
+    /// Encodes a complete transaction that spends `utxos`, unless its `cost` exceeds the max fee.
+    fn finish(
+        &self,
+        transaction: &Transaction,
+        utxos: &[Utxo],
+        cost: u64,
+        max_fee: u64,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
         if cost > max_fee {
             let reason = reasons::plan_above_max_fee(self.ada(cost), self.ada(max_fee));
             return Err(PlanError::AboveMaxFee(reason));

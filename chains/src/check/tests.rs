@@ -9,6 +9,8 @@
 //! A *family* is the implementation that related networks share, such as all EVM chains. The tests
 //! of each family reuse this fixture.
 
+mod fan_out;
+
 use super::{
     CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,
     check_leaves_change,
@@ -1290,7 +1292,33 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     assert_eq!(verify_attempt(2), Err(ErrorCode::SignerIntentMismatch));
 }
 
+/// Returns ordinary fees for a UTXO network.
+fn utxo_tx_params(network: Network) -> TxParams {
+    if network.has_tokens() {
+        TxParams::new(&cardano::tests::tx_params(network))
+    } else {
+        TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 })
+    }
+}
+
 impl ApprovedWithdrawal {
+    /// Plans the first attempt of `request`, as if `utxos` were the wallet's free UTXOs.
+    fn plan(&self, request: &TransferRequest, utxos: &[Utxo]) -> Result<Bytes, PlanError> {
+        let network = self.active_wallet.network;
+        let free = serde_json::from_value(serde_json::json!(utxos)).unwrap();
+        let payer = Payer {
+            key: self.key.clone(),
+            tier: Tier::Hot,
+            funds: Funds::Utxos(UtxoSet { free, ..UtxoSet::default() }),
+            total: AssetAmounts::new(),
+            tokens: Tokens::default(),
+            spend_next: [].into(),
+        };
+        let estimate = Estimate::Succeeds { gas: 0 };
+        let planner = crate::planner(network).unwrap();
+        Ok(planner.plan(&payer, request, &estimate, &utxo_tx_params(network))?.0.unsigned)
+    }
+
     /// Returns the conflict keys (here, the UTXOs) that `unsigned` consumes.
     fn conflict_keys(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
         let family = family(self.active_wallet.network).unwrap();
@@ -1304,7 +1332,7 @@ impl ApprovedWithdrawal {
 fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let utxos = [utxo(1, 50_000_000)];
-    let free = serde_json::from_value(serde_json::json!(utxos)).unwrap();
+
     withdrawal.reserve(&utxos, NONCE);
     let formed = |amounts: &[u64]| {
         let destination = third_party(network);
@@ -1315,30 +1343,11 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
         let intent = Intent { amount: sats(amounts.iter().sum()), ..withdrawal.intent.clone() };
         BatchFormed { intent, withdrawals: amounts.iter().map(member).collect() }
     };
-    let payer = Payer {
-        key: withdrawal.key.clone(),
-        tier: Tier::Hot,
-        funds: Funds::Utxos(UtxoSet { free, ..UtxoSet::default() }),
-        total: AssetAmounts::new(),
-        tokens: Tokens::default(),
-        spend_next: [].into(),
-    };
-    let tx_params = if network.has_tokens() {
-        TxParams::new(&cardano::tests::tx_params(network))
-    } else {
-        TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 })
-    };
-    let estimate = Estimate::Succeeds { gas: 0 };
-    let planned = crate::planner(network).unwrap().plan(
-        &payer,
-        &(&formed(paid)).into(),
-        &estimate,
-        &tx_params,
-    );
+    let planned = withdrawal.plan(&(&formed(paid)).into(), &utxos);
     let approved = formed(approved);
     withdrawal.transfer = Transfer::default();
     withdrawal.record(approved);
-    withdrawal.record(withdrawal.attempt(planned.unwrap().0.unsigned));
+    withdrawal.record(withdrawal.attempt(planned.unwrap()));
     withdrawal
 }
 

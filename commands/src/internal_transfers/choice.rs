@@ -7,7 +7,7 @@ use super::rejected::Rejected;
 use std::collections::BTreeSet;
 use strongroom_chains::planner;
 use strongroom_domain::{
-    AddressPath, Amount, Asset, DepositId, InternalTransferLimits, Tokens,
+    AddressPath, Amount, Asset, DepositId, FAN_OUT_OUTPUTS, InternalTransferLimits, Tokens,
     key::{ActiveKey, KeyScheme},
     max_internal_transfer_cost,
     wallet::{ActiveWallet, Balance, ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
@@ -83,6 +83,17 @@ pub(super) fn has_too_many_utxos(wallet: &ActiveWallet, utxos: &UtxoSet, key: &A
     key.plan.protocol.scheme() != KeyScheme::Multisig && utxos.free.len() > max_utxos(wallet, key)
 }
 
+/// Returns the smallest UTXOs worth more than `utxo_cost`, in descending order. It spares the
+/// wallet's largest, so that withdrawals continue meanwhile and no fan-out is undone.
+fn consolidation_candidates(utxos: &UtxoSet, utxo_cost: Amount, max_utxos: usize) -> Vec<&Utxo> {
+    let spared = FAN_OUT_OUTPUTS.min(max_utxos / 2);
+    let mut smallest: Vec<_> =
+        utxos.free.smallest_above(utxo_cost).take(max_utxos.saturating_add(spared)).collect();
+    smallest.truncate(smallest.len().saturating_sub(spared));
+    smallest.reverse();
+    smallest
+}
+
 impl Choosing<'_> {
     pub(super) fn next(&self) -> Choice {
         match &self.active_wallet.funds {
@@ -109,15 +120,15 @@ impl Choosing<'_> {
         } else if has_too_many_utxos(self.active_wallet, utxos, self.key)
             && let Some(utxo_cost) = self.utxo_cost()
         {
-            let mut smallest: Vec<_> =
-                utxos.free.smallest_above(utxo_cost).take(max_utxos).collect();
-            smallest.reverse();
-            smallest
+            consolidation_candidates(utxos, utxo_cost, max_utxos)
         } else {
             return Choice::TooLittle;
         };
         let parts = free.into_iter().map(|utxo| (Some(&utxo.outpoint), utxo.amount));
-        self.choose_native(AddressPath::OMNIBUS, &parts.collect::<Vec<_>>())
+        let choice = self.choose_native(AddressPath::OMNIBUS, &parts.collect::<Vec<_>>());
+        // Consolidating a single UTXO would only burn its fee, again and again.
+        let is_single = matches!(&choice, Choice::Move(load) if load.utxos.len() == 1);
+        if is_single && !self.is_rotated() { Choice::TooLittle } else { choice }
     }
 
     /// What one more UTXO adds to the cost of an internal transfer.

@@ -1,6 +1,8 @@
 //! What the job does with the wallet `OLD`, depending on what is in it, what an internal transfer costs and what was approved. `NEW`
 //! is its successor in some tests, and in others the colder wallet that refills it.
 
+mod fan_outs;
+
 use super::{
     choice::{MAX_CANDIDATES, choose},
     *,

@@ -1,6 +1,8 @@
 //! Why a sweep, rebalance, rotation transfer or allowance waits.
 
-use strongroom_domain::{AccountId, Address, Asset, Reason, WalletId, reason::AssetAmount};
+use strongroom_domain::{
+    AccountId, Address, Asset, Reason, Timestamp, WalletId, reason::AssetAmount,
+};
 
 strongroom_domain::define_reasons! {
     awaiting_revocation() =
@@ -30,6 +32,13 @@ strongroom_domain::define_reasons! {
     internal_transfer_refused(cause: Reason) =
         "an internal transfer was refused: {cause}",
         next "Fix the cause, which may need a proposal";
+    awaiting_fan_out() =
+        "waiting for a fan-out to split the wallet's largest UTXO";
+    awaiting_fan_out_retry(retry_at: Timestamp) =
+        "a fan-out of the wallet's largest UTXO failed, and will be retried at {retry_at}";
+    fan_out_too_expensive() =
+        "one UTXO holds most of the wallet's value, but a fan-out at current fees is uneconomical, \
+         or exceeds the gas station's limits or balance";
     awaiting_internal_transfers() =
         "waiting for pending internal transfers to finish";
     awaiting_approved_withdrawals() =

@@ -59,7 +59,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Network, Reason, Refusal, Stream, TransferId, WalletId,
+    Command, ErrorCode, Network, Reason, Refusal, Stream, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
     check_issuer_freeze, check_request_frozen,
     deposit::BlockRef,
@@ -110,6 +110,8 @@ pub struct Transfers {
 pub struct TransferScratch {
     signing: Signing,
     watching: Watching,
+    /// When the transfer stops letting a fan-out go first.
+    yields_until: Option<Timestamp>,
 }
 
 impl Job for Transfers {
@@ -263,7 +265,7 @@ impl Transfers {
         match transfer {
             Transfer::Approved(request) => {
                 match self.bus.read(|state| check_issuer_freeze(state, request)) {
-                    Ok(()) => self.plan(id, request).await,
+                    Ok(()) => self.plan(id, request, &mut scratch.yields_until).await,
                     // Otherwise it would occupy the fee budget for as long as the freeze lasts.
                     Err(refusal) if request.is_automatic() => {
                         self.fail(id, refusal.reason, Vec::new()).await

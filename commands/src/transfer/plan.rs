@@ -7,24 +7,29 @@ use super::{
 };
 use crate::{
     ChainNodes,
+    internal_transfers::is_fan_out_imminent,
     lookup::{self, active_wallet},
     reasons,
-    worker::{Next, StateReason, StepError},
+    worker::{Next, StateReason, StepError, after},
 };
 use futures::poll;
 use std::{
     pin::pin,
     sync::{Arc, PoisonError},
     task::Poll,
+    time::Duration,
 };
 use strongroom_chains::{Estimate, Payer, PlanError, PlannedTx, TxParams, key_address, planner};
 use strongroom_domain::{
-    Command, Intent, Reason, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
+    Command, Intent, Reason, Refusal, SignerId, Spends, Timestamp, Tokens, TransferId, WalletId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{Abstention, AttemptAuthorized, TransferRequest},
     wallet::AddressDerived,
 };
+
+/// How long a withdrawal lets a fan-out go first.
+const MAX_YIELD: Duration = Duration::from_secs(30);
 
 const fn is_multisig(key: &ActiveKey) -> bool {
     matches!(key.plan.protocol.scheme(), KeyScheme::Multisig)
@@ -83,6 +88,7 @@ impl Transfers {
         &self,
         id: TransferId,
         request: &TransferRequest,
+        yields_until: &mut Option<Timestamp>,
     ) -> Result<Next, StepError> {
         let network = request.intent.network();
         let wallet = request.intent.wallet;
@@ -110,7 +116,10 @@ impl Transfers {
             Ok(loaded) => loaded,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        if let Some(wait) = self.too_few_admitted(&payer.key, &participants) {
+        let wait = self.too_few_admitted(&payer.key, &participants);
+        if let Some(wait) =
+            wait.or_else(|| self.yield_to_fan_out(request, &tx_params, yields_until))
+        {
             return Ok(Next::Wait(wait));
         }
         let signers = self.first_signers(&payer.key, &participants)?;
@@ -146,6 +155,22 @@ impl Transfers {
             Poll::Pending => executing.await?,
         };
         Ok(Next::Continue)
+    }
+
+    /// Lets an imminent fan-out reserve its UTXO first. A withdrawal yields for at most
+    /// [`MAX_YIELD`], so a fan-out that can't start doesn't starve it.
+    fn yield_to_fan_out(
+        &self,
+        request: &TransferRequest,
+        tx_params: &TxParams,
+        until: &mut Option<Timestamp>,
+    ) -> Option<StateReason> {
+        let now = self.bus.now();
+        let wallet = request.intent.wallet;
+        let yields = request.internal.is_none()
+            && self.bus.read(|state| is_fan_out_imminent(state, wallet, tx_params, now))
+            && now < *until.get_or_insert_with(|| after(now, MAX_YIELD));
+        yields.then(|| self.wait(SHORT_WAIT, reasons::awaiting_fan_out()))
     }
 
     /// Waits with an alert if some participants run a build that isn't admitted, and the others are too few to sign.

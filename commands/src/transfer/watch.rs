@@ -506,8 +506,7 @@ impl ChainLook<'_> {
     /// Returns the number of the output that another wallet of ours gets.
     fn own_output_number(&self, transaction: &Transaction) -> Result<u32, StepError> {
         let request = &self.attempts.request;
-        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_consolidation())
-        else {
+        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_all_change()) else {
             return Ok(0);
         };
         let utxos = self.change(internal.to, transaction)?;

@@ -185,7 +185,7 @@ pub(super) fn confirm(
     let transfer = state.transfer(id);
     // Otherwise a rotation transfer's UTXO could be counted in both the old wallet and its
     // successor.
-    if !change.is_empty() && !request.has_change() && !request.is_consolidation() {
+    if !change.is_empty() && !request.has_change() && !request.is_all_change() {
         return ErrorCode::InternalTransfer.refuse(reasons::internal_transfer_has_change());
     }
     let paid = confirmed.paid;

@@ -6,7 +6,9 @@
 //! total cost. The cap comes from the wallet's approved rotation, or else from the network's *gas
 //! station*: the policy's fee account, max fee and daily budget.
 
-use super::{DecisionResult, Events, calls, freeze, holds, max_balance, own_node, wallets};
+use super::{
+    DecisionResult, Events, calls, fan_out, freeze, holds, max_balance, own_node, wallets,
+};
 use crate::{
     AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
     Intent, Network, ProposalId, Reason, Refusal, State, Timestamp, WalletId,
@@ -126,6 +128,7 @@ pub(super) fn request(
         own_node::check_internal_transfer(state, requested)?;
     } else {
         check_destination(state, wallet, requested, &limits)?;
+        fan_out::check(state, wallet, requested)?;
     }
     let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
@@ -362,7 +365,7 @@ fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTran
     request
         .internal
         .as_ref()
-        .filter(|internal| !request.is_consolidation() && internal.allows.is_none())
+        .filter(|internal| !request.is_all_change() && internal.allows.is_none())
 }
 
 /// Credits a confirmed internal transfer to the receiving wallet. Does nothing for other transfers.

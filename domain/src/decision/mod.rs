@@ -18,6 +18,7 @@ pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
 pub(crate) mod execution;
+pub(crate) mod fan_out;
 mod freeze;
 pub(crate) mod holds;
 mod internal_transfers;

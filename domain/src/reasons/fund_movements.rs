@@ -25,6 +25,9 @@ crate::define_reasons! {
         "the receiving wallet can't be used: {cause}";
     internal_transfer_destination_invalid(address: &Address) =
         "{address} is not a permitted destination for this internal transfer";
+    fan_out_not_needed(outputs: usize) =
+        "a fan-out must split a UTXO that holds most of the value of a hot wallet with fewer than \
+         {outputs} sizable UTXOs";
     gas_top_up_not_needed() =
         "no token deposit at this address needs a gas top-up";
     gas_top_up_above_limit(limit: AssetAmount) =

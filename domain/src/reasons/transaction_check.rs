@@ -50,6 +50,10 @@ crate::define_reasons! {
     transaction_must_return_funds() =
         "a cancellation or CPFP child must return everything to the wallet, but this one has \
          another recipient";
+    transaction_change_split(outputs: usize) =
+        "the transaction has {outputs} change outputs, but only a fan-out may have more than one";
+    transaction_fan_out_mismatch(outputs: usize) =
+        "a fan-out must have {outputs} equal change outputs above the dust limit";
     transaction_change_required() =
         "the cancellation of a batch must have a change output";
 

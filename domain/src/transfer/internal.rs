@@ -70,9 +70,16 @@ impl TransferRequest {
         self.internal.as_ref().map_or(AddressPath::OMNIBUS, |internal| internal.from)
     }
 
-    /// Returns whether this is a UTXO consolidation. Its destination is one of the wallet's own
-    /// change addresses, so everything comes back as change.
-    pub fn is_consolidation(&self) -> bool {
+    /// Returns whether this is a fan-out: a transfer of a single UTXO within its wallet, which
+    /// splits it into [`FAN_OUT_OUTPUTS`](crate::FAN_OUT_OUTPUTS) change outputs.
+    pub fn is_fan_out(&self) -> bool {
+        self.is_all_change()
+            && self.internal.as_ref().is_some_and(|internal| internal.utxos.len() == 1)
+    }
+
+    /// Returns whether this is a UTXO consolidation or a fan-out. Their destination is one of the
+    /// wallet's own change addresses, so everything comes back as change.
+    pub fn is_all_change(&self) -> bool {
         let stays =
             self.internal.as_ref().is_some_and(|internal| internal.to == self.intent.wallet);
         stays && self.intent.network().funds().has_utxos()

@@ -33,6 +33,7 @@ mod clients;
 mod cosigners;
 mod custody;
 mod data_subjects;
+mod fan_out;
 mod forgery;
 mod gas_station;
 mod golden;

@@ -13,7 +13,7 @@ use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
     TransferId,
     attestation::AttestedFact,
-    form_batch, max_internal_transfer_cost,
+    form_batch, max_fan_out_cost, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
     reasons,
     transfer::{
@@ -189,6 +189,16 @@ impl Heist {
             .then_some(())
     }
 
+    /// Picks a fee that outbids the earlier attempts within `max_fee`, unless the attacker cheats.
+    fn pick_utxo_fee(&mut self, max_fee: u128, attempts: Option<&Attempts>) -> Option<u128> {
+        if self.cheats() {
+            return Some(near(max_fee, &mut self.random).min(COIN));
+        }
+        let min_fee =
+            attempts.and_then(Attempts::highest_fee).map_or(1_000, |fee| fee.units() + 500);
+        Some(self.pick([min_fee, min_fee + 9_000, max_fee])?.min(max_fee))
+    }
+
     fn plan_utxos(
         &mut self,
         context: &WalletContext<'_>,
@@ -209,14 +219,7 @@ impl Heist {
                 .ok()?;
             return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }
-        let max_fee = intent.max_fee.units();
-        let min_fee =
-            attempts.and_then(Attempts::highest_fee).map_or(1_000, |fee| fee.units() + 500);
-        let fee = if self.cheats() {
-            near(max_fee, &mut self.random).min(COIN)
-        } else {
-            self.pick([min_fee, min_fee + 9_000, max_fee])?.min(max_fee)
-        };
+        let fee = self.pick_utxo_fee(intent.max_fee.units(), attempts)?;
         let needed =
             intent.amount.units().checked_add(if intent.subtract_fee { 0 } else { fee })?;
         let utxos = context.active_wallet.funds.utxos().ok()?;
@@ -258,6 +261,16 @@ impl Heist {
         let plan = CoinSelection { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
         let chain = utxo::Chain::for_network(intent.network).ok()?;
+        if request.is_fan_out() {
+            // The rate is so high that `max_fee` determines the fee.
+            let bump = utxo::FeeBump {
+                rate: utxo::SatPerKvb(u32::MAX.into()),
+                max_fee: plan.fee,
+                replaced: None,
+            };
+            let built = utxo::fan_out(chain, &plan.inputs, CHANGE, key_of, bump).ok()?;
+            return Some((built.to_bytes(), plan.fee, spends));
+        }
         let built = if request.is_batch() {
             utxo::build_batch(chain, request.withdrawals(), &plan, CHANGE, key_of)
         } else {
@@ -595,6 +608,8 @@ impl Heist {
         let listed = &log.state.wallets[&to].active().ok()?.addresses;
         let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OMNIBUS })?;
         let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();
+        let is_fan_out = to == wallet && internal.utxos.len() == 1;
+        let max_cost = if is_fan_out { max_fan_out_cost } else { max_internal_transfer_cost };
         let transfer = TransferId(self.new_id());
         let intent = Intent {
             transfer,
@@ -610,7 +625,7 @@ impl Heist {
             call: None,
             to_contract: false,
             fee_account: limits.account,
-            max_fee: limits.max_fee.min(max_internal_transfer_cost(amount)),
+            max_fee: limits.max_fee.min(max_cost(amount)),
         };
         if self.cast.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;

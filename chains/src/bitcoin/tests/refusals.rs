@@ -147,14 +147,14 @@ fn with_output(script_pubkey: ScriptBuf) -> impl FnOnce(&mut Psbt) {
 }
 
 #[test]
-fn unknown_outputs_and_a_second_change_output_are_refused() {
+fn every_output_is_a_payment_or_change_or_is_refused() {
     let own = |path| Destination::p2tr(&public_key(path)).unwrap().script();
     let foreign = Destination::P2wsh([4; 32]).script();
     // Only the change branch counts as change, so an output to a deposit address is a payment.
     for script in [foreign, own(deposit(0))] {
         assert_eq!(read(with_output(script)).unwrap().payments.len(), 2);
     }
-    assert_eq!(read(with_output(own(CHANGE))), Err(E::SecondChange { output: 2 }));
+    assert_eq!(read(with_output(own(CHANGE))).unwrap().change_amounts.len(), 2);
     let off_the_curve = ScriptBuf::from_hex(&format!("5120{}", "ff".repeat(32))).unwrap();
     for script in [
         ScriptBuf::new_op_return([1, 2, 3]),

@@ -10,7 +10,8 @@ use strongroom_domain::{
     reason::ReasonRenderer,
     transfer::{
         AttemptAuthorized, AttemptRefused, BatchFormed, BatchWithdrawal, Batched, Confirmed,
-        InternalTransfer, Requested, ReturnAuthorized, ReturnPurpose, TransferEvent,
+        InternalRequested, Requested, ReturnAuthorized, ReturnPurpose, TransferEvent,
+        TransferRequest,
     },
     wallet::WalletEvent,
 };
@@ -27,9 +28,7 @@ impl TransferNarrator<'_> {
     pub(super) fn transfer(&self, event: &TransferEvent) -> String {
         match event {
             TransferEvent::Requested(requested) => self.request(requested),
-            TransferEvent::InternalRequested(requested) => {
-                self.internal_transfer(&requested.internal)
-            }
+            TransferEvent::InternalRequested(requested) => self.internal_transfer(requested),
             TransferEvent::BatchFormed(formed) => self.batch(formed),
             TransferEvent::Batched(Batched { batch }) => format!(
                 "A batch pays it together with others, so the fees below are its share. For the \
@@ -210,11 +209,15 @@ impl TransferNarrator<'_> {
         with_details(heading, formed.withdrawals.iter().map(withdrawal))
     }
 
-    fn internal_transfer(&self, internal: &InternalTransfer) -> String {
+    fn internal_transfer(&self, requested: &InternalRequested) -> String {
+        let internal = &requested.internal;
         let mut lines = self.intent("The server");
         let to = self.narrator.label_and_id(LabelTarget::Wallet(internal.to));
         lines.push(match internal.allows {
             Some(call) => format!("It sets the allowance of a call. For that run: explain {call}."),
+            None if TransferRequest::from(requested).is_fan_out() => {
+                "It is a fan-out, which splits one UTXO into equal change outputs.".into()
+            }
             None => {
                 format!("Address {} of the wallet pays an address of wallet {to}.", internal.from)
             }

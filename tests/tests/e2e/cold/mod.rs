@@ -165,7 +165,10 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     desk.initiator().wait(&path, TIMEOUT, |transactions| {
         strongroom.networks.mine(LITECOIN, 1);
         let mut moves = transactions["items"].as_array().unwrap().iter();
-        moves.any(|transfer| transfer["initiator"].is_null() && transfer["state"] == "confirmed")
+        // The refill is fanned out too, within the hot wallet.
+        moves.any(|transfer| {
+            transfer["decision"]["to"] == cold.wallet.as_str() && transfer["state"] == "confirmed"
+        })
     });
     let balances = desk.initiator().get("/balances").ok();
     let books = balances

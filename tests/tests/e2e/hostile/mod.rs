@@ -85,5 +85,7 @@ mod rotation_transfers;
 mod transactions;
 // Internal transfers beyond their rules.
 mod gas_station;
+// Fan-outs that are needless, or whose outputs are wrong.
+mod fan_out;
 // Forked and rolled back logs, and too few cosignatures.
 mod witnesses;

@@ -4,6 +4,7 @@
 mod batches;
 mod coins;
 mod expiries;
+mod fan_out;
 mod nonces;
 mod prices;
 mod receipts;

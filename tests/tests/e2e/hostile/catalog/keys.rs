@@ -138,6 +138,11 @@ pub(super) const GROUPS: &[Group] = &[
         "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's internal transfers may cost together";
         "gas-station-with-gas-for-no-deposit" => Stops(InternalTransfer), "of gas, one more than deposits were credited";
         "gas-station-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";
+        "gas-station-fan-out-that-is-not-needed" => Stops(InternalTransfer), "a fan-out of a UTXO that doesn't dominate its wallet";
+        "gas-station-fan-out-that-pays-a-stranger" => Refused(SignerIntentMismatch), "a fan-out with one output to a stranger";
+        "gas-station-fan-out-with-uneven-outputs" => Refused(SignerIntentMismatch), "a fan-out with uneven outputs";
+        "gas-station-fan-out-with-an-extra-output" => Refused(SignerIntentMismatch), "a fan-out with a 21st output";
+        "gas-station-fan-out-within-a-withdrawal" => Refused(SignerIntentMismatch), "a withdrawal with two change outputs";
         "gas-station-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
     },
     group! { "lightning", "What the log says of the institution's Lightning node":

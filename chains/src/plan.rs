@@ -64,6 +64,12 @@ pub trait Planner: ChainFamily {
         Some(false)
     }
 
+    /// Returns whether replacing a transaction that already pays the market fee can make it confirm
+    /// sooner.
+    fn can_speed_up(&self, _network: Network) -> bool {
+        false
+    }
+
     /// Like [`Self::is_underpriced`], for the combined fee rate of a CPFP child and its parent.
     fn is_package_underpriced(
         &self,

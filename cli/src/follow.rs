@@ -365,6 +365,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         destination,
         call,
         max_fee,
+        priority,
         fee_account,
         expires_in_s: _,
     } = order;
@@ -384,6 +385,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         to_contract: _,
         fee_account: proposed_fee_account,
         max_fee: proposed_max_fee,
+        priority: proposed_priority,
     } = intent;
     // The log takes each id once, so the server can't have an order paid again under another day.
     let ordered_id = external_id
@@ -404,6 +406,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         ("amount", amount == proposed_amount),
         ("subtract_fee", subtract_fee == proposed_subtract_fee),
         ("destination", is_payee),
+        ("priority", priority == proposed_priority),
         ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
         // If the order leaves these two to the server, the policy limits them.
         ("max_fee", max_fee.is_none_or(|limit| limit == *proposed_max_fee)),
@@ -473,6 +476,7 @@ mod tests {
             request: payee.requested_payment.map(|(invoice, _)| invoice),
             call: None,
             to_contract: false,
+            priority: strongroom_domain::Priority::Medium,
             fee_account: order.account,
             max_fee: Amount::new(100),
         }
@@ -492,6 +496,7 @@ mod tests {
             ("asset", json!("ethereum/eth"), json!("ethereum/usdc")),
             ("amount", json!("3"), json!("3000000000000000000")),
             ("subtract_fee", json!(false), json!(true)),
+            ("priority", json!("medium"), json!("high")),
             ("destination", json!(ADDRESS.to_lowercase()), json!(OTHER_ADDRESS)),
             ("destination", json!(ADDRESS), json!("not an address")),
             ("max_fee", json!("100"), json!("101")),

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::TxParams;
-use strongroom_domain::{Address, DepositId, Network, deposit::BlockRef};
+use strongroom_domain::{Address, DepositId, Network, Priority, deposit::BlockRef};
 use strongroom_rpc::{ChainNode, MAX_SCAN_LAG, NodePool};
 use tokio::time::Instant;
 
@@ -23,8 +23,7 @@ pub struct ChainNodes {
     /// How long approved transfers wait for others with which they can share a transaction. Networks that aren't here
     /// have no batches.
     pub batch_delays: BTreeMap<Network, Duration>,
-    /// The last fees, and when the node returned them.
-    tx_params: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, TxParams)>>>,
+    tx_params: BTreeMap<Network, tokio::sync::Mutex<CachedTxParams>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,
     /// The contracts of tokens and items that were paid to us but not credited to any account.
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
@@ -51,8 +50,8 @@ const MAX_IGNORED: usize = 1_000;
 /// The most blocks of a network that wait to be read again. Observers repeat what is left out.
 const MAX_UNREAD: usize = 100;
 
-/// The number of blocks within which a transaction should confirm, for fee estimates.
-const FEE_TARGET_BLOCKS: u16 = 3;
+/// The last fees for each priority, and when the node returned them.
+type CachedTxParams = BTreeMap<Priority, (Instant, TxParams)>;
 
 /// The last tip that the job `blocks` saw.
 struct SeenTip {
@@ -88,26 +87,35 @@ impl ChainNodes {
         self.nodes.get(&network).map(Arc::as_ref)
     }
 
+    /// Like [`Self::tx_params_for`], at the default priority, which internal transfers have.
+    pub(crate) async fn tx_params(&self, network: Network) -> Result<TxParams, StepError> {
+        self.tx_params_for(network, Priority::default()).await
+    }
+
     /// Returns what transactions cost now. Reuses the node's response for a while, because many jobs ask at
     /// once.
-    pub(crate) async fn tx_params(&self, network: Network) -> Result<TxParams, StepError> {
+    pub(crate) async fn tx_params_for(
+        &self,
+        network: Network,
+        priority: Priority,
+    ) -> Result<TxParams, StepError> {
         let node = self.node(network).zip(self.tx_params.get(&network));
         let (node, last) = node.ok_or_else(|| no_node(network))?;
         let mut last = last.lock().await;
-        if let Some((fetched_at, tx_params)) = &*last
+        if let Some((fetched_at, tx_params)) = last.get(&priority)
             && fetched_at.elapsed() < self.fees_for
         {
             return Ok(tx_params.clone());
         }
-        let tx_params = node.tx_params(FEE_TARGET_BLOCKS).await?;
-        *last = Some((Instant::now(), tx_params.clone()));
+        let tx_params = node.tx_params(priority).await?;
+        last.insert(priority, (Instant::now(), tx_params.clone()));
         Ok(tx_params)
     }
 
     /// Makes the next caller ask the node again, because a transaction has expired.
     pub(crate) async fn forget_tx_params(&self, network: Network) {
         if let Some(tx_params) = self.tx_params.get(&network) {
-            *tx_params.lock().await = None;
+            tx_params.lock().await.clear();
         }
     }
 

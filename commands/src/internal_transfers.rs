@@ -23,8 +23,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
-    InternalTransferLimits, Network, Reason, Refusal, State, Stream, Timestamp, Tokens, TransferId,
-    WalletId,
+    InternalTransferLimits, Network, Priority, Reason, Refusal, State, Stream, Timestamp, Tokens,
+    TransferId, WalletId,
     governance::Role,
     key::ActiveKey,
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
@@ -588,6 +588,7 @@ fn own_intent(
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: limits.account,
         max_fee: limits.max_fee,

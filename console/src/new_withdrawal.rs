@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
-    Amount, Asset, ClientId, Date, UserId,
+    Amount, Asset, ClientId, Date, Priority, UserId,
     call::{Call, CallParameter, Function},
     policy::Destination,
 };
@@ -47,6 +47,7 @@ struct FormValues {
     function: String,
     amount: String,
     max_fee: String,
+    priority: Priority,
     external_id: String,
     /// The idempotency key. It is in the URL, so going back and sending again does nothing twice.
     key: String,
@@ -348,6 +349,7 @@ async fn check_form(
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
         "destination": destination, "max_fee": max_fee, "external_id": external_id, "call": call,
+        "priority": form.priority,
         "order_date": external_id.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is a response for the user, but corruption must stop the page.

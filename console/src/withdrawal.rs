@@ -36,6 +36,7 @@ struct Withdrawal<'a> {
     entries: Vec<Row>,
     can_stop: bool,
     can_cancel: bool,
+    can_speed_up: bool,
 }
 
 /// A step of a withdrawal's timeline, for `steps.html`.
@@ -168,6 +169,9 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         waiting,
         entries: item.rows("entries"),
         can_stop: row.text("state") == "approved" && context.is_officer(),
+        can_speed_up: row.text("state") == "broadcast"
+            && ["", row.text("transaction")].contains(&row.text("batch"))
+            && context.may("speed_up_transfer"),
         can_cancel: is_early && row.text("initiator") == context.me(),
     };
     context.page("Withdrawal", &page)
@@ -304,6 +308,7 @@ impl Timeline<'_> {
             "transfer.attempt_found" => done("Found on the blockchain"),
             "transfer.attempt_broadcast" => done("Sent"),
             "transfer.max_fee_raised" => done("Higher fee approved"),
+            "transfer.sped_up" => done("Sped up"),
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))

@@ -16,8 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Intent, Network, Timestamp, Tokens, TransferId, UserId,
-    WalletId,
+    AccountId, Amount, Asset, ClientId, Intent, Network, Priority, Timestamp, Tokens, TransferId,
+    UserId, WalletId,
     policy::{
         AllowlistDates, Approvals, Destination, Groups, Label, LimitPer, MaxFee, Policy,
         PolicyContext, PolicyInput, PolicyRule, Requirement, RuleEffect, Scope, Velocity,
@@ -110,6 +110,7 @@ impl TestTransfer {
             request: None,
             call: None,
             to_contract: false,
+            priority: Priority::Medium,
             external_id: None,
             fee_account: AccountId(id(2)),
             max_fee: Amount::new(10),

@@ -225,6 +225,9 @@ pub enum Command {
     },
     /// Records an unsigned cancellation or CPFP child, which the server may then send to signers.
     AuthorizeReturn { transfer: TransferId, returned: transfer::ReturnAuthorized },
+    /// Switches a transfer that has a transaction to high priority, and requests a fee bump within
+    /// its max fee.
+    SpeedUpTransfer { transfer: TransferId, user: UserId },
     /// Records that a signer refused to sign a transaction.
     RecordRefusal { transfer: TransferId, refused: AttemptRefused },
     /// Records a cosigner's partial signature, which the caller has verified.

@@ -50,6 +50,40 @@ pub struct Intent {
     pub fee_account: AccountId,
     /// The maximum network fee, in base units of the native asset.
     pub max_fee: Amount,
+    /// How quickly the transfer should confirm. Signers can't verify fee rates, so they enforce only
+    /// the max fee.
+    #[serde(default, skip_serializing_if = "Priority::is_default")]
+    pub priority: Priority,
+}
+
+/// The trade-off between a transfer's fee and its time to confirm. Each node client maps it to its
+/// network's fee market, if there is one.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Priority {
+    /// Saves fees, and may take many blocks.
+    Low,
+    /// Aims for one of the next few blocks.
+    #[default]
+    Medium,
+    /// Aims for the next block.
+    High,
+}
+
+impl Priority {
+    /// Returns the name used in the log and the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Low => "low",
+            Self::Medium => "medium",
+            Self::High => "high",
+        }
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// A Lightning invoice (BOLT 11), signed by the payee and payable once. The `chains` crate parses

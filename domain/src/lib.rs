@@ -135,7 +135,7 @@ pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
-pub use intent::{Intent, PaymentRequest};
+pub use intent::{Intent, PaymentRequest, Priority};
 pub use network::{FundsModel, Network, NetworkClass, NetworkError, PublicNames, SignatureKind};
 pub use nft_id::NftId;
 pub use order::{Date, DateError};

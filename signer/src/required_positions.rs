@@ -105,6 +105,7 @@ impl RequiredPositions {
             | TransferEvent::PartiallySigned(_)
             | TransferEvent::AttemptSigned(_)
             | TransferEvent::AttemptFound(_)
+            | TransferEvent::SpedUp(_)
             | TransferEvent::AttemptBroadcast(_) => {}
             TransferEvent::Refused(_)
             | TransferEvent::Confirmed(_)

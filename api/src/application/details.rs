@@ -384,6 +384,7 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
         request: None,
         call: Some(call),
         to_contract: transfer.read("to_contract")?,
+        priority: transfer.read("priority")?,
         fee_account: transfer.read("fee_account")?,
         max_fee: transfer.read("max_fee")?,
     }))

@@ -5,12 +5,12 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
-    Outcome, recorded,
+    CommandError, Outcome, Request, recorded,
     transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, ProposalId, Refusal, State,
-    Stream, TransferId, UserId, decide,
+    AccountId, Actor, AddressPath, Amount, Command, ErrorCode, Event, Intent, ProposalId, Refusal,
+    State, Stream, TransferId, UserId, decide,
     governance::Role,
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
     reasons::transfer_cancel_requires_initiator,
@@ -33,7 +33,7 @@ use crate::{
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    vec![
+    let mut operations = vec![
         post("request_transfer", "/api/v1/transactions", Application::request_transfer)
             .says(
                 "Requests a transfer.",
@@ -72,18 +72,6 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .permission(Permission::reading(READERS).for_one_client())
         .without_key(),
-        post(
-            "propose_recovery_action",
-            "/api/v1/transactions/{id}/recovery-actions",
-            Application::propose_recovery_action,
-        )
-        .says(
-            "Proposes what to do about a transfer that is stuck: pay the network more, or give up.",
-            "",
-        )
-        .roles(&[Role::Initiator, Role::Officer])
-        .step_up()
-        .status(202),
         post_without_body(
             "cancel_transfer",
             "/api/v1/transactions/{id}/cancel",
@@ -97,6 +85,36 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Initiator])
         .for_one_client()
         .under_load(LoadShedding::NeverRefused),
+    ];
+    operations.extend(recovery_operations());
+    operations
+}
+
+/// The operations on a transfer that doesn't confirm.
+fn recovery_operations() -> [Operation; 2] {
+    [
+        post("speed_up_transfer", "/api/v1/transactions/{id}/speed-up", Application::speed_up)
+            .says(
+                "Switches an unconfirmed transfer to high priority, and bumps its fee at once.",
+                "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
+                 also opens an approval request for that. The transfer must be `signing`, `signed` or \
+                 `broadcast`. To speed up a member of a batch, use the batch's ID.",
+            )
+            .roles(&[Role::Initiator, Role::Officer])
+            .step_up()
+            .status(202),
+        post(
+            "propose_recovery_action",
+            "/api/v1/transactions/{id}/recovery-actions",
+            Application::propose_recovery_action,
+        )
+        .says(
+            "Proposes what to do about a transfer that is stuck: pay the network more, or give up.",
+            "",
+        )
+        .roles(&[Role::Initiator, Role::Officer])
+        .step_up()
+        .status(202),
     ]
 }
 
@@ -144,6 +162,7 @@ impl Application {
             request: payable.requested_payment.map(|(request, _)| request),
             call: None,
             to_contract: false,
+            priority: request.priority,
             external_id: request.external_id.clone(),
             fee_account,
             max_fee: request.max_fee.unwrap_or_default(),
@@ -438,7 +457,45 @@ struct ProposeRecoveryAction {
     expires_in_s: Option<u64>,
 }
 
+/// How far to speed a transfer up.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SpeedUp {
+    /// A higher max fee to propose to the transfer's approvers. Default: keep the current one.
+    #[schema(value_type = Option<String>, example = "20000")]
+    max_fee: Option<Amount>,
+}
+
 impl Application {
+    async fn speed_up(self, call: Call<SpeedUp>) -> Result<views::TransactionSpedUp, ApiError> {
+        let transfer: TransferId = call.id()?;
+        let Call { caller, request, idempotency, .. } = call;
+        self.transfer(&caller, transfer).await?;
+        let command = Command::SpeedUpTransfer { transfer, user: caller.user };
+        let Some(max_fee) = request.max_fee else {
+            return self.respond(&caller, idempotency, command, json!({})).await;
+        };
+        // This takes two entries. The proposal comes first and carries the idempotency key, so that
+        // a refused or repeated request bumps no fee.
+        let key = idempotency.clone().into_key(&caller);
+        let is_new = self.bus().stored_outcome(&key).await?.is_none();
+        if is_new {
+            let now = self.bus().now();
+            self.bus().read(|state| decide(state, command.clone(), now))?;
+        }
+        let subject = RaiseMaxFee { transfer, max_fee }.into();
+        let response = self.propose(&caller, idempotency, subject, None).await?;
+        if is_new {
+            let request = Request::new(command, Actor::User(caller.user));
+            let result = self.bus().execute(request).await;
+            // The transfer may have confirmed between the entries. The proposal exists either way.
+            if !matches!(result, Err(CommandError::Refused(_))) {
+                self.stop_if_corrupt(result)?;
+            }
+        }
+        Ok(response)
+    }
+
     /// The transfer's own approvers decide.
     async fn propose_recovery_action(
         self,

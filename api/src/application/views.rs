@@ -162,6 +162,13 @@ responses! {
         /// Until when users can approve.
         expires_at: String,
     }
+    /// The transfer now has high priority.
+    TransactionSpedUp {
+        /// The proposal to raise the max fee, if the request had a `max_fee`.
+        proposal: Option<String>,
+        /// Until when users can approve that proposal.
+        expires_at: Option<String>,
+    }
     /// The transfer that was withdrawn.
     TransactionCanceled {
         /// The transfer's id.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Refusal, Timestamp,
-    TransferId, WalletId,
+    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Priority, Refusal,
+    Timestamp, TransferId, WalletId,
     account::NameRequested,
     check_label,
     governance::Role,
@@ -388,6 +388,7 @@ impl Application {
             request: None,
             call: None,
             to_contract: false,
+            priority: Priority::Medium,
             external_id: None,
             fee_account: account,
             max_fee: channel.max_fee,

@@ -12,8 +12,8 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Spends,
-    Timestamp, Token, Tokens, Txid,
+    Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Priority,
+    Spends, Timestamp, Token, Tokens, Txid,
     deposit::{BlockRef, DepositOrigin},
     wallet::{ConflictKey, OutPoint},
 };
@@ -81,9 +81,9 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Returns the current parameters for building a transaction, such as the fees for confirmation
-    /// within `within` blocks.
-    fn tx_params(&self, within: u16) -> NodeFuture<'_, TxParams>;
+    /// Returns the current parameters for building a transaction, such as the fees for this
+    /// `priority`. Networks without a fee market ignore it.
+    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, TxParams>;
 
     /// Returns whether an account is a contract, or is otherwise controlled by code.
     fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {

@@ -131,6 +131,10 @@ impl Planner for Bitcoin {
         }
     }
 
+    fn can_speed_up(&self, network: Network) -> bool {
+        Chain::for_network(network).is_ok_and(|chain| !chain.cash)
+    }
+
     fn is_underpriced(
         &self,
         network: Network,

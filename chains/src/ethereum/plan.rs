@@ -154,6 +154,10 @@ impl Planner for Ethereum {
         call::selector(function).map(drop)
     }
 
+    fn can_speed_up(&self, _: Network) -> bool {
+        true
+    }
+
     fn is_underpriced(
         &self,
         network: Network,
@@ -163,10 +167,10 @@ impl Planner for Ethereum {
         let tx_params: EthereumTxParams = tx_params.read().ok()?;
         let offered =
             UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
-        Some(
-            offered.max_fee_per_gas
-                < tx_params.next_base_fee.checked_add(tx_params.priority_fee)?,
-        )
+        let price = tx_params.next_base_fee.checked_add(tx_params.priority_fee)?;
+        // Tips vary from block to block, so only one far below the market is worth a replacement.
+        let has_low_tip = offered.max_priority_fee.saturating_mul(2) < tx_params.priority_fee;
+        Some(offered.max_fee_per_gas < price || has_low_tip)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {

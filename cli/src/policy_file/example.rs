@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use strongroom_domain::{
-    AccountId, Address, Amount, Asset, ClientId, Intent, Network, Timestamp, TransferId, UserId,
-    WalletId,
+    AccountId, Address, Amount, Asset, ClientId, Intent, Network, Priority, Timestamp, TransferId,
+    UserId, WalletId,
     call::{Call, Function},
     policy::{
         AllowlistDates, CENTS, Groups, Label, Policy, PolicyContext, PolicyDecision, PolicyInput,
@@ -272,6 +272,7 @@ impl Example {
                 .clone()
                 .map(|function| Box::new(Call { function, values: BTreeMap::new() })),
             to_contract: false,
+            priority: Priority::Medium,
             external_id: None,
             fee_account: AccountId(Uuid::nil()),
             max_fee: parse_amount(max_fee, network.decimals())?,

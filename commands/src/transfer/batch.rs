@@ -10,7 +10,7 @@ use crate::{
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
-    Command, Refusal, Spends, State, Timestamp, TransferId,
+    Command, Priority, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     check_batchable, form_batch,
     transfer::{AttemptAuthorized, MAX_MEMBERS, Transfer, TransferRequest},
@@ -30,6 +30,10 @@ pub(super) struct Gathering {
 /// max fee is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
 fn suits_batch(state: &State, id: TransferId, tx_params: &TxParams) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
+    // It shouldn't wait for other withdrawals, and they shouldn't pay its fee rate.
+    if intent.priority == Priority::High {
+        return Some(false);
+    }
     let wallet = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&wallet.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
@@ -106,7 +110,8 @@ impl Transfers {
             Ok::<_, Refusal>((request, payer, participants))
         })?;
         let signers = self.first_signers(&payer.key, &participants)?;
-        let tx_params = self.nodes.tx_params(request.intent.network()).await?;
+        let tx_params =
+            self.nodes.tx_params_for(request.intent.network(), request.intent.priority).await?;
         let estimate = Estimate::Succeeds { gas: 0 };
         let planned =
             build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;

@@ -200,7 +200,8 @@ async fn try_plan(
     nodes: &ChainNodes,
     transfer: &TransferRequest,
 ) -> Result<Result<Amount, PlanError>, StepError> {
-    let tx_params = nodes.tx_params(transfer.intent.network()).await?;
+    let tx_params =
+        nodes.tx_params_for(transfer.intent.network(), transfer.intent.priority).await?;
     let estimate = estimate(bus, nodes, transfer).await?;
     let payer = bus.read(|state| Payer::from_state(state, transfer))?;
     let planned = build_first_attempt(nodes, &payer, transfer, &estimate, &tx_params).await;

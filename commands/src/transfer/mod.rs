@@ -23,6 +23,7 @@ mod call;
 mod cosigners;
 mod cpfp;
 mod destination;
+mod fees;
 mod give_up;
 mod overdue;
 mod plan;

@@ -93,7 +93,7 @@ impl Transfers {
         let network = request.intent.network();
         let wallet = request.intent.wallet;
         // Neither response depends on the wallet's funds, so other transfers of the wallet needn't wait for them.
-        let tx_params = self.nodes.tx_params(network).await?;
+        let tx_params = self.nodes.tx_params_for(network, request.intent.priority).await?;
         if let Some(next) = self.gather(id, request, &tx_params).await? {
             return Ok(next);
         }

@@ -65,7 +65,7 @@ impl Transfers {
                 self.rejected(id, attempts, &repeated.unwrap_or(rejection)).await
             }
             OnChain::InMempool { tip } => {
-                if self.is_stuck(tip, watching) && self.is_underpriced(attempts).await? {
+                if self.needs_bump(attempts, self.is_stuck(tip, watching)).await? {
                     let is_cpfp = matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }));
                     let returns = if is_cpfp {
                         self.next_child(id, attempts, watching).await?
@@ -158,7 +158,7 @@ impl Transfers {
         }
         let network = attempts.request.intent.network();
         let family = planner(network)?;
-        let tx_params = self.nodes.tx_params(network).await?;
+        let tx_params = &self.replacement_params(attempts).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
             let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
@@ -291,7 +291,7 @@ impl Transfers {
     pub(super) async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let family = planner(network)?;
-        let tx_params = self.nodes.tx_params(network).await?;
+        let tx_params = self.replacement_params(attempts).await?;
         let current = &attempts.current.unsigned;
         let is_underpriced = if let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns
             && let Some(parent) = attempts.complete.get(&parent)

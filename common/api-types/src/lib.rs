@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Date, WalletId, policy::Label, proposal::Subject,
+    AccountId, Amount, Asset, Date, Priority, WalletId, policy::Label, proposal::Subject,
 };
 use utoipa::ToSchema;
 
@@ -49,6 +49,11 @@ pub struct RequestTransaction {
     /// is lowered to what the account has, and to the policy's limit.
     #[schema(value_type = Option<String>, example = "10000")]
     pub max_fee: Option<Amount>,
+    /// How quickly the transfer should confirm: `low`, `medium` (the default) or `high`. It sets the fee rate on
+    /// networks with a fee market, always within `max_fee`.
+    #[serde(default)]
+    #[schema(value_type = String, example = "medium")]
+    pub priority: Priority,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
     /// names under `gas_station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]

@@ -119,6 +119,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
         request: None,
         call: None,
         to_contract: false,
+        priority: members.iter().map(|member| member.priority).max().unwrap_or_default(),
         ..(*first).clone()
     })
 }

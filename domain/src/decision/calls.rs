@@ -8,7 +8,8 @@
 
 use super::internal_transfers::{InternalTransferLimits, gas_station};
 use crate::{
-    AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
+    AddressPath, Amount, ErrorCode, Intent, Priority, Refusal, Spends, State, Timestamp,
+    TransferId,
     audit::check_member,
     call::{Allowance, Call},
     reasons,
@@ -86,6 +87,7 @@ pub fn allowance_transfer(
         request: None,
         call: Some(Box::new(approve)),
         to_contract: true,
+        priority: Priority::Medium,
         fee_account: limits.account,
         max_fee: limits.max_fee,
     };

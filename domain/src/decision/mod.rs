@@ -289,6 +289,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::AuthorizeReturn { transfer, returned } => {
             stuck::authorize_return(state, transfer, returned, now)
         }
+        C::SpeedUpTransfer { transfer, user } => stuck::speed_up(state, transfer, user),
         C::ConfirmCancellation { transfer, canceled_on_chain, change } => {
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }

@@ -12,8 +12,10 @@ use super::{
     freeze, observers,
 };
 use crate::{
-    Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
-    WalletId, reasons,
+    Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid, UserId,
+    WalletId,
+    governance::Role,
+    reasons,
     transfer::{
         self, Attempts, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose,
         SignedAttempt, Transfer,
@@ -62,6 +64,12 @@ pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     let governance =
         state.governance.in_force().ok().filter(|_| attempts.is_cancellation_approved());
     governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
+}
+
+/// Speeds a transfer up. This needs no approval, because the max fee stays the same.
+pub(super) fn speed_up(state: &State, id: TransferId, user: UserId) -> DecisionResult {
+    state.governance.in_force()?.may(user, &[Role::Initiator, Role::Officer])?;
+    state.decide_transfer(id, transfer::Command::SpeedUp(transfer::SpedUp { user }))
 }
 
 /// Refuses to fail a transfer if that would leave a nonce gap, which would block later transfers

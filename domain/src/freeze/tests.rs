@@ -5,7 +5,9 @@
 //! quorum.
 
 use super::*;
-use crate::{AccountId, Address, Amount, Network, TransferId, WalletId, tests::scenario::given};
+use crate::{
+    AccountId, Address, Amount, Network, Priority, TransferId, WalletId, tests::scenario::given,
+};
 use uuid::Uuid;
 
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));
@@ -33,6 +35,7 @@ fn intent() -> Intent {
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: AccountId(Uuid::from_u128(2)),
         amount: Amount::new(5),

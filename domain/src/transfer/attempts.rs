@@ -15,7 +15,9 @@ use super::{
     CanceledOnChain, Command, Confirmed, Failed, MaxFeeRaised, PartiallySigned, ReturnAuthorized,
     ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef, reasons};
+use crate::{
+    Amount, Bytes, ErrorCode, Priority, ProposalId, Refusal, Txid, deposit::BlockRef, reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +50,9 @@ pub struct Attempts {
     /// The block that contained the payment, if a reorg reverted it after it was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<BlockRef>,
+    /// The attempt whose fee a user last asked to bump.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sped_up: Option<u32>,
 }
 
 /// A fully signed transaction, which may confirm.
@@ -78,17 +83,22 @@ impl Attempts {
             superseded: BTreeMap::new(),
             cancellation_approved_by: None,
             undone: None,
+            sped_up: None,
         }
     }
 
     /// Makes `current` the latest attempt.
     pub(super) fn followed_by(
-        self,
+        mut self,
         current: AttemptAuthorized,
         returns: Option<ReturnPurpose>,
     ) -> Self {
         // If only the signers differ, the cosigners' partial signatures remain valid.
         let is_same_transaction = current.unsigned == self.current.unsigned;
+        // Choosing other signers doesn't bump the fee, so a speed-up stays pending.
+        if is_same_transaction && self.signed.is_none() && self.is_bump_requested() {
+            self.sped_up = Some(current.attempt);
+        }
         let partials = if is_same_transaction { self.partials } else { BTreeMap::new() };
         let mut superseded = self.superseded;
         // A recipient of the earlier transaction may still complete it, so keep tracking it.
@@ -153,6 +163,16 @@ impl Attempts {
         exclusive.map(|signed| signed.authorized.fee).max()
     }
 
+    /// Returns the priority of further attempts: the requested one, or high after a speed-up.
+    pub const fn priority(&self) -> Priority {
+        if self.sped_up.is_some() { Priority::High } else { self.request.intent.priority }
+    }
+
+    /// Returns whether a user has requested a fee bump of the current attempt.
+    pub fn is_bump_requested(&self) -> bool {
+        self.sped_up == Some(self.current.attempt)
+    }
+
     /// Returns whether a quorum approved a cancellation, after which no further payment may be
     /// attempted.
     pub const fn is_cancellation_approved(&self) -> bool {
@@ -186,6 +206,10 @@ impl Attempts {
             (_, C::Authorize(attempt)) => self.add_payment(attempt),
             (_, C::Return { returned, max_cancellation_fee }) => {
                 self.add_return(returned, max_cancellation_fee)
+            }
+            (_, C::SpeedUp(sped_up)) => {
+                self.check_replaceable()?;
+                Ok(if self.is_bump_requested() { Vec::new() } else { vec![sped_up.into()] })
             }
             (_, C::ApproveCancellation(approved)) => Ok(vec![approved.into()]),
             (_, C::RaiseMaxFee(raised)) => {
@@ -254,7 +278,12 @@ impl Attempts {
         ErrorCode::TransferState.refuse(reasons::transfer_reverted_by_reorg())
     }
 
-    /// Checks a replacement's fee against `max_fee`, and that it exceeds the fee of every signed
+    /// Refuses unless a fee bump or a cancellation may still follow.
+    fn check_replaceable(&self) -> Result<(), Refusal> {
+        if self.is_cancellation_approved() { Ok(()) } else { self.check_payable() }
+    }
+
+    /// Checks a replacement's fee against the limit, and that it exceeds the fee of every signed
     /// transaction that it replaces, or nodes would not relay it (BIP 125, rule 3).
     ///
     /// The second check is skipped on account-based networks, where nodes compare gas prices

@@ -8,7 +8,7 @@
 use super::{
     Abstention, AttemptAuthorized, AttemptFound, AttemptRefused, AttemptSigned, AttemptsExpired,
     CanceledOnChain, CancellationApproved, Confirmed, InternalRequested, MaxFeeRaised,
-    PartiallySigned, Refused, Requested, ReturnAuthorized, Stopped,
+    PartiallySigned, Refused, Requested, ReturnAuthorized, SpedUp, Stopped,
 };
 use crate::{Amount, ProposalId, Reason, UserId};
 
@@ -51,6 +51,8 @@ pub enum Command {
         /// The maximum fee of a cancellation, in base units of the native asset.
         max_cancellation_fee: Amount,
     },
+    /// Switches to high priority. The caller has checked the user's role.
+    SpeedUp(SpedUp),
     /// Applies a higher max fee that the quorum approved.
     RaiseMaxFee(MaxFeeRaised),
     /// Records that the quorum approved an on-chain cancellation.

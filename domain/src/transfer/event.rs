@@ -163,6 +163,12 @@ events! {
         pub max_fee: Amount,
     }
 
+    /// A user switched the transfer to high priority, and requested an immediate fee bump.
+    pub struct SpedUp = "transfer.sped_up" {
+        /// The user who requested it.
+        pub user: UserId,
+    }
+
     /// A quorum approved canceling the payment on chain.
     pub struct CancellationApproved = "transfer.cancellation_approved" {
         /// The proposal that approved the cancellation.

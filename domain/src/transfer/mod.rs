@@ -367,11 +367,12 @@ impl Aggregate for Transfer {
     fn evolve(&mut self, event: &TransferEvent, time: Timestamp) -> Result<(), Corrupt> {
         use TransferEvent as E;
         let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
-        // The first three events update the attempts without a state transition.
+        // The events named here update the attempts without a state transition.
         match (self.attempts_mut(), event) {
             (Some(attempts), E::MaxFeeRaised(raised)) => {
                 attempts.request.intent.max_fee = raised.max_fee;
             }
+            (Some(attempts), E::SpedUp(_)) => attempts.sped_up = Some(attempts.current.attempt),
             (Some(attempts), E::CancellationApproved(approved)) => {
                 attempts.cancellation_approved_by = Some(approved.proposal);
                 // Signers may have refused a cancellation because its approval had expired. With

@@ -6,8 +6,8 @@
 
 use super::*;
 use crate::{
-    AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, SignerId, TransferId, UserId,
-    WalletId,
+    AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, Priority, SignerId, TransferId,
+    UserId, WalletId,
     deposit::BlockRef,
     policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
     reasons,
@@ -32,6 +32,7 @@ fn intent() -> Intent {
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: AccountId(Uuid::from_u128(4)),
         max_fee: Amount::new(10),

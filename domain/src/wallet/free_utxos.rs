@@ -240,6 +240,7 @@ mod tests {
             request: None,
             call: None,
             to_contract: false,
+            priority: crate::Priority::Medium,
             external_id: None,
             fee_account: AccountId(id),
             max_fee,

@@ -6,7 +6,7 @@
 use crate::names::{evidence, key_of, public, sign};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
-    ProposalId, SignerId, Spends, State, Timestamp, TransferId, UserId, WalletId,
+    Priority, ProposalId, SignerId, Spends, State, Timestamp, TransferId, UserId, WalletId,
     approval_message::{self, Vote},
     governance::{LogRolledBack, Rollback, RollbackSignature},
     key::{Confirmed, Proven},
@@ -113,6 +113,7 @@ pub fn withdrawal_intent(
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: account,
         max_fee: Amount::new(max_fee),

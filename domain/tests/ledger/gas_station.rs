@@ -17,7 +17,7 @@ use crate::{
 use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
-    KeyId, Network, ProposalId, Spends, TransferId, WalletId,
+    KeyId, Network, Priority, ProposalId, Spends, TransferId, WalletId,
     attestation::AttestedFact,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
@@ -122,6 +122,7 @@ pub(crate) fn requested(
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: tokens::GAS,
         max_fee: Amount::new(max_fee),

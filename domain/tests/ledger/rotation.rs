@@ -9,7 +9,7 @@
 use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, ErrorCode, Intent, KeyId,
-    Network, ProposalId, Spends, Tokens, WalletId,
+    Network, Priority, ProposalId, Spends, Tokens, WalletId,
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
@@ -124,6 +124,7 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRe
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: rotation.fee_account,
         max_fee: rotation.max_fee,

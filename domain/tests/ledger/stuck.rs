@@ -12,7 +12,7 @@
 use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, Network, ProposalId,
+    AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, Network, Priority, ProposalId,
     RecordedEntry, Refusal, Spends, WalletId,
     account::LedgerAccount,
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
@@ -776,4 +776,45 @@ fn a_cancellation_can_be_repeated_if_its_approval_expired() {
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     assert!(attempts.refused.is_empty(), "signers are asked again");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
+}
+
+/// Returns a ledger with a low-priority withdrawal that was sped up after its first attempt.
+pub(crate) fn sped_up() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    let mut request = ledger.request(1, ETH_WALLET, 1_000);
+    let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
+    intent.priority = Priority::Low;
+    ledger.run(request);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    let speed_up = |user| Command::SpeedUpTransfer { transfer: transfer(1), user };
+    ledger.refused(speed_up(INITIATOR), ErrorCode::TransferState);
+    ledger.run(pay(&ledger, 1, 1, 500));
+    ledger.refused(speed_up(AUDITOR), ErrorCode::RoleMissing);
+    ledger.run(speed_up(INITIATOR));
+    assert_eq!(ledger.execute(speed_up(INITIATOR)), Ok(vec![]), "the bump is still pending");
+    ledger
+}
+
+#[test]
+fn a_speed_up_requests_one_bump_within_the_max_fee() {
+    let mut ledger = sped_up();
+    let urgency = |ledger: &TestLedger| {
+        let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
+        (attempts.priority(), attempts.is_bump_requested())
+    };
+    assert_eq!(urgency(&ledger), (Priority::High, true));
+    ledger.refused(pay(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
+    ledger.run(pay(&ledger, 1, 2, 1_000));
+    assert_eq!(urgency(&ledger), (Priority::High, false));
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "the approval still matches");
+}
+
+#[test]
+fn a_speed_up_survives_reauthorizing_the_same_transaction() {
+    let mut ledger = sped_up();
+    let mut again = pay(&ledger, 1, 1, 500);
+    let Command::AuthorizeAttempt { attempt, .. } = &mut again else { unreachable!() };
+    attempt.attempt = 2;
+    ledger.run(again);
+    assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_bump_requested());
 }

@@ -8,7 +8,7 @@ use crate::{
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Bytes, Event, Intent, Stream, Txid,
+    Amount, Bytes, Event, Intent, Priority, Stream, Txid,
     deposit::BlockRef,
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
@@ -75,6 +75,11 @@ pub static TRANSFERS: Projection = Projection {
         Column::amount(
             "max_fee",
             "The most that the network may take for the transfer, in the network's own currency.",
+        ),
+        Column::one_of(
+            "priority",
+            &["low", "medium", "high"],
+            "How quickly the transfer should confirm. A speed-up sets it to `high`.",
         ),
         Column::id(
             "initiator",
@@ -280,17 +285,16 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         }
         // The transfer isn't over, because its transactions can still get into another block.
         E::Reverted(_) => {
-            let none = Value::Null;
-            let unfinalized = json!({
-                "block_height": none, "block_hash": none, "paid": none, "fee": none,
-            });
-            set_state("broadcast", unfinalized)
+            let unset =
+                json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null });
+            set_state("broadcast", unset)
         }
         E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => set_state(
             "canceled_on_chain",
             in_block(*attempt, transaction, block, Amount::ZERO, *fee),
         ),
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
+        E::SpedUp(_) => set(json!({ "priority": Priority::High })),
         E::Refused(refused) => {
             set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
         }
@@ -357,6 +361,7 @@ fn common_columns(logged: &LoggedEvent<'_>, intent: &Intent, priced: Option<&Val
         "amount": intent.amount, "external_id": intent.external_id, "order_date": intent.order_date(),
         "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
+        "priority": intent.priority,
         "max_fee": intent.max_fee, "changed_at": logged.time, "call": call,
     });
     joined(columns, value_columns(priced))

@@ -194,6 +194,7 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "account.name_requested",
     "transfer.return_authorized",
     "transfer.max_fee_raised",
+    "transfer.sped_up",
     "transfer.cancellation_approved",
     "transfer.canceled_on_chain",
     "transfer.attempts_expired",

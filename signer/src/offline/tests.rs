@@ -13,7 +13,7 @@ use strongroom_chains::bitcoin::{
     multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType, UnsignedTx, build},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Intent, Network,
+    AddressPath, Amount, Branch, Bytes, Intent, Network, Priority,
     wallet::{OutPoint, Utxo},
 };
 use strongroom_secrets::{SealError, Secret, SecretText, hd::SeedPhrase};
@@ -90,6 +90,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(100_000),

@@ -5,7 +5,7 @@ use alloy_primitives::{TxKind, U256};
 use rand::Rng as _;
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::{
-    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, TransferId,
+    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, Priority, TransferId,
     allowance_transfer,
     call::Call,
     earlier_allowance,
@@ -74,6 +74,7 @@ impl Heist {
             request: None,
             call: Some(self.choose_values(function.text)?),
             to_contract: true,
+            priority: Priority::Medium,
             fee_account: ACCOUNTS[0],
             max_fee: Amount::new(MAX_FEE / 2),
         })

@@ -4,7 +4,7 @@
 use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS,
+    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, Priority,
     ProposalId, State, TransferId, UserId, WalletId,
     approval_message::{self, Vote},
     attestation::{Attestation, AttestedFact},
@@ -107,6 +107,7 @@ impl Heist {
             request: None,
             call: None,
             to_contract: false,
+            priority: Priority::Medium,
             fee_account: account,
             max_fee: Amount::new(max_fee),
         })

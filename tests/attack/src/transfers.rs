@@ -10,8 +10,8 @@ use strongroom_chains::{
     family, planner,
 };
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
-    TransferId,
+    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, Priority, SignerId,
+    Spends, TransferId,
     attestation::AttestedFact,
     form_batch, max_fan_out_cost, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
@@ -624,6 +624,7 @@ impl Heist {
             request: None,
             call: None,
             to_contract: false,
+            priority: Priority::Medium,
             fee_account: limits.account,
             max_fee: limits.max_fee.min(max_cost(amount)),
         };

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use strongroom_chains::bitcoin::BitcoinTxParams;
-use strongroom_domain::Rounding;
+use strongroom_domain::{Priority, Rounding};
 
 use super::amount::base_units;
 use super::{BitcoinNode, is_unsupported};
@@ -19,15 +19,20 @@ use crate::NodeError;
 const FALLBACK_PER_KVB: u64 = 10_000;
 
 impl BitcoinNode {
-    /// Returns the fee rate for confirmation within `target` blocks. It is never below the node's
+    /// Returns the fee rate for the confirmation target of `priority`. It is never below the node's
     /// minimum relay fee.
-    pub async fn fee_rate(&self, target: u16) -> Result<BitcoinTxParams, NodeError> {
+    pub async fn fee_rate(&self, priority: Priority) -> Result<BitcoinTxParams, NodeError> {
         let floor_per_kvb = floor(self).await?;
         if self.chain.cash {
             // On Bitcoin Cash, the next block includes everything that nodes relay. Fees can't be
             // bumped there, so offer twice the minimum.
             return Ok(BitcoinTxParams { per_kvb: floor_per_kvb.saturating_mul(2), floor_per_kvb });
         }
+        let target = match priority {
+            Priority::Low => 12,
+            Priority::Medium => 3,
+            Priority::High => 1,
+        };
         let offer = estimate(self, target).await?.unwrap_or(FALLBACK_PER_KVB);
         Ok(BitcoinTxParams { per_kvb: offer.max(floor_per_kvb), floor_per_kvb })
     }

@@ -55,7 +55,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
 use strongroom_domain::{
-    BlockHash, Bytes, Tokens, Txid,
+    BlockHash, Bytes, Priority, Tokens, Txid,
     deposit::BlockRef,
     wallet::{ConflictKey, OutPoint},
 };
@@ -163,8 +163,8 @@ impl ChainNode for BitcoinNode {
         })
     }
 
-    fn tx_params(&self, within: u16) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_rate(within).await?)) })
+    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_rate(priority).await?)) })
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome> {

@@ -20,7 +20,9 @@ use strongroom_chains::{
     self as chains, Estimate, Payment, SignedTx,
     cardano::{CardanoTxParams, has_script, payment_credential},
 };
-use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
+use strongroom_domain::{
+    Address, BlockHash, Network, Priority, Spends, Tokens, Txid, deposit::BlockRef,
+};
 
 /// The maximum number of entries in one page of a list.
 const PAGE_SIZE: usize = 100;
@@ -146,7 +148,7 @@ impl ChainNode for CardanoNode {
         Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             const METHOD: &str = "epochs/latest/parameters";
             let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =

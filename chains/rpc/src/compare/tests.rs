@@ -15,7 +15,7 @@ use crate::{
 use strongroom_chains::{SignedTx, TxParams};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, BlockHash, Bytes, ClientId, DepositId, Event, KeyId,
-    Network, SignerId, State, Stream, Timestamp, Tokens, TransferId, Txid, WalletId,
+    Network, Priority, SignerId, State, Stream, Timestamp, Tokens, TransferId, Txid, WalletId,
     account::{AccountEvent, Opened},
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, QueuedForScreening},
     reconciliation::Gap,
@@ -232,7 +232,7 @@ impl ChainNode for StubNode {
         Box::pin(async { Ok(Some(scanned)) })
     }
 
-    fn tx_params(&self, _: u16) -> NodeFuture<'_, TxParams> {
+    fn tx_params(&self, _: Priority) -> NodeFuture<'_, TxParams> {
         unreachable!()
     }
 

@@ -13,7 +13,7 @@ use alloy_sol_types::{SolCall, sol};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{Estimate, ethereum::EthereumTxParams};
-use strongroom_domain::{Network, NetworkClass};
+use strongroom_domain::{Network, NetworkClass, Priority};
 
 sol! {
     /// The fee getters of Optimism's `GasPriceOracle` predeploy.
@@ -34,23 +34,51 @@ const ORACLE: &str = "0x420000000000000000000000000000000000000F";
 /// reserves twice the cost of this size.
 const UNSIGNED_BYTES: u64 = 173;
 
+/// The number of recent blocks whose tips are sampled.
+const TIP_BLOCKS: usize = 20;
+/// The percentiles of a block's tips, weighted by gas, for low, medium and high priority.
+const TIP_PERCENTILES: [u8; 3] = [10, 50, 90];
+
+/// Returns the median of the recent blocks' tips for `priority`, so that a few blocks with extreme
+/// tips change nothing. `None` if most blocks are empty or pay no tips, which leaves nothing to outbid.
+fn market_tip(blocks: &[Vec<Quantity>], priority: Priority) -> Option<u128> {
+    let [low, medium, high] = [0, 1, 2].map(|column: usize| {
+        let mut tips: Vec<u128> =
+            blocks.iter().filter_map(|tips| Some(tips.get(column)?.0)).collect();
+        tips.sort_unstable();
+        tips.into_iter().nth_back(TIP_BLOCKS / 2).filter(|tip| *tip > 0)
+    });
+    let medium = medium?;
+    Some(match priority {
+        // Block builders include their own transactions without a tip, but wouldn't include ours.
+        Priority::Low => low.unwrap_or(medium),
+        Priority::Medium => medium,
+        Priority::High => high.unwrap_or(medium),
+    })
+}
+
 impl EthereumNode {
-    /// Returns the current fee parameters for inclusion in one of the next blocks.
-    pub async fn fee_suggestion(&self) -> Result<EthereumTxParams, NodeError> {
+    /// Returns the current fee parameters for a transaction of this priority.
+    pub async fn fee_suggestion(&self, priority: Priority) -> Result<EthereumTxParams, NodeError> {
         #[derive(Deserialize)]
         struct History {
-            /// The base fees of the requested block and the next. Right after a block, anvil
+            /// The base fees of the requested blocks and the next. Right after a block, anvil
             /// returns only the latter.
             #[serde(rename = "baseFeePerGas")]
             base_fees: Vec<Quantity>,
+            /// For each block, the tips at [`TIP_PERCENTILES`].
+            reward: Option<Vec<Vec<Quantity>>>,
         }
         const METHOD: &str = "eth_feeHistory";
-        let history: History = self.rpc.request(METHOD, json!(["0x1", "latest", []])).await?;
+        let params = json!([format!("{TIP_BLOCKS:#x}"), "latest", TIP_PERCENTILES]);
+        let history: History = self.rpc.request(METHOD, params).await?;
         let Some(Quantity(next_base_fee)) = history.base_fees.last().copied() else {
             return Err(self.rpc.malformed(METHOD, "no base fee for the next block"));
         };
-        let Quantity(priority_fee) =
-            self.rpc.request("eth_maxPriorityFeePerGas", json!([])).await?;
+        let priority_fee = match market_tip(&history.reward.unwrap_or_default(), priority) {
+            Some(tip) => tip,
+            None => self.rpc.request::<Quantity>("eth_maxPriorityFeePerGas", json!([])).await?.0,
+        };
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
         let publishing = call_oracle(self, l1_fee).await?;
@@ -101,5 +129,26 @@ async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
     {
         Estimate::Succeeds { gas } => Ok(gas),
         Estimate::Fails { reason } => Err(node.rpc.malformed("eth_estimateGas", &reason)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the tips for each priority if `count` blocks have the `usual` ones, and the rest
+    /// have extreme ones.
+    fn tips(usual: [u128; 3], count: usize) -> [Option<u128>; 3] {
+        let mut blocks = vec![usual.map(Quantity).to_vec(); count];
+        blocks.resize(TIP_BLOCKS, vec![Quantity(u128::MAX); 3]);
+        [Priority::Low, Priority::Medium, Priority::High].map(|level| market_tip(&blocks, level))
+    }
+
+    #[test]
+    fn each_priority_pays_the_median_of_its_percentile() {
+        assert_eq!(tips([1, 5, 9], 10), [Some(1), Some(5), Some(9)]);
+        assert_eq!(tips([0, 5, 9], 20), [Some(5), Some(5), Some(9)]);
+        assert_eq!(tips([0, 0, 0], 10), [None; 3]);
+        assert_eq!(market_tip(&[], Priority::High), None);
     }
 }

@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
 use strongroom_domain::{
-    Address, Amount, AssetAmounts, BlockHash, Intent, Spends, Token, Tokens, Txid,
+    Address, Amount, AssetAmounts, BlockHash, Intent, Priority, Spends, Token, Tokens, Txid,
     deposit::BlockRef,
 };
 
@@ -213,8 +213,8 @@ impl ChainNode for EthereumNode {
         Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_suggestion().await?)) })
+    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_suggestion(priority).await?)) })
     }
 
     /// An account with delegated code (EIP-7702) counts too.

@@ -26,7 +26,7 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::{
-    Address, Amount, BlockHash, Network, PaymentRequest, Tokens, Txid, deposit::BlockRef,
+    Address, Amount, BlockHash, Network, PaymentRequest, Priority, Tokens, Txid, deposit::BlockRef,
 };
 
 /// An HTTP client for the Lightning gate.
@@ -153,7 +153,7 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let GateStatus { now, .. } = self.status().await?;
             Ok(chains::TxParams::new(&LightningTxParams { now }))

@@ -30,7 +30,7 @@ use strongroom_chains::{
     solana::{SolanaTxParams, opened_account_indices, receipt},
 };
 use strongroom_domain::{
-    Address, Amount, BlockHash, Bytes, Network, Token, Tokens, Txid, deposit::BlockRef,
+    Address, Amount, BlockHash, Bytes, Network, Priority, Token, Tokens, Txid, deposit::BlockRef,
     wallet::ConflictKey,
 };
 
@@ -131,7 +131,7 @@ impl SolanaNode {
 
     /// Returns the blockhash and prices for a new transaction. Caches the blockhash's expiry, after
     /// which the transaction can't be included.
-    async fn current_tx_params(&self) -> Result<SolanaTxParams, NodeError> {
+    async fn current_tx_params(&self, priority: Priority) -> Result<SolanaTxParams, NodeError> {
         let options = json!([{ "commitment": "confirmed" }]);
         let latest: At<LatestBlockhash> = self.rpc.request("getLatestBlockhash", options).await?;
         let LatestBlockhash { blockhash, last_valid_block_height } = latest.value;
@@ -140,9 +140,15 @@ impl SolanaNode {
         let mut unit_prices: Vec<u64> =
             recent_fees.iter().map(|fee| fee.prioritization_fee).collect();
         unit_prices.sort_unstable();
-        // This price would have sufficed in three quarters of the recent blocks.
-        let upper_quartile = unit_prices.get(unit_prices.len() * 3 / 4).copied();
-        let unit_price = upper_quartile.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
+        // Each price is the lowest that a recent block accepted, so the chosen one would have
+        // sufficed in this percentage of them.
+        let percentile = match priority {
+            Priority::Low => 50,
+            Priority::Medium => 75,
+            Priority::High => 90,
+        };
+        let price = unit_prices.get(unit_prices.len() * percentile / 100).copied();
+        let unit_price = price.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
         // The rent-exempt minimum for the receipt, a one-byte account.
         let rent: u64 = self.rpc.request("getMinimumBalanceForRentExemption", json!([1])).await?;
         let mut blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -247,8 +253,8 @@ impl ChainNode for SolanaNode {
         Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.current_tx_params().await?)) })
+    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.current_tx_params(priority).await?)) })
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {

@@ -19,7 +19,9 @@ use block::Header;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
+use strongroom_domain::{
+    Address, BlockHash, Network, Priority, Spends, Tokens, Txid, deposit::BlockRef,
+};
 
 // Error codes from the Starknet JSON-RPC specification.
 const CONTRACT_NOT_FOUND: i64 = 20;
@@ -88,7 +90,7 @@ impl ChainNode for StarknetNode {
         Box::pin(self.incoming_payments(height, tokens, is_ours))
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let prices = self.last_block().await?.prices();
             let unknown = || self.rpc.unavailable("it reports no valid gas prices");

@@ -8,7 +8,7 @@ use super::{Responses, USDC, admitted, block_5_with, evm_balances, serve, tron_b
 use crate::{IncomingPayment, NftCandidates, ScanScope, connect};
 use serde_json::{Value, json};
 use strongroom_chains::{Estimate, Payment};
-use strongroom_domain::{Address, Amount, Asset, Network, Tokens};
+use strongroom_domain::{Address, Amount, Asset, Network, Priority, Tokens};
 
 // Event topics: `Transfer` of ERC-20 and ERC-721, and the two transfer events of ERC-1155.
 const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
@@ -206,7 +206,7 @@ async fn optimisms_fees_come_from_its_gas_price_oracle() {
     }
     let chain = strongroom_chains::ethereum::Chain::for_network(Network::OPTIMISM).unwrap();
     let node = crate::EthereumNode::new(serve(responses).await, chain).unwrap();
-    assert_eq!(node.fee_suggestion().await.unwrap().other_costs, 507);
+    assert_eq!(node.fee_suggestion(Priority::Medium).await.unwrap().other_costs, 507);
 }
 
 /// The stub succeeds only if the request contains the expected string: first the function

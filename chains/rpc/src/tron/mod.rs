@@ -20,7 +20,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::TronTxParams};
 use strongroom_domain::{
-    Address, BlockHash, Network, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Network, Priority, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 /// An HTTP client for a Tron node.
@@ -103,7 +103,7 @@ impl ChainNode for TronNode {
         })
     }
 
-    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let last = self.last_block().await?;
             let parameters: Parameters = self.query("wallet/getchainparameters", json!({})).await?;

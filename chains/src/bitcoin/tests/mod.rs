@@ -23,7 +23,7 @@ use bitcoin::{
 };
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Branch, Digest, Intent, Network,
+    Address, AddressPath, Amount, Branch, Digest, Intent, Network, Priority,
     wallet::{OutPoint, Utxo},
 };
 
@@ -110,6 +110,7 @@ pub(crate) fn intent(
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(max_fee),

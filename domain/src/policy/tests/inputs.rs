@@ -6,7 +6,7 @@
 
 use crate::policy::*;
 use crate::{
-    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, Timestamp,
+    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, Priority, Timestamp,
     TransferId, UserId, WalletId,
     price::{PriceEvent, Prices, Quoted},
     screening::ScreeningCheck,
@@ -168,6 +168,7 @@ impl TestTransfer {
                 request: None,
                 call: None,
                 to_contract: false,
+                priority: Priority::Medium,
                 external_id: None,
                 fee_account: AccountId(id(2)),
                 max_fee: Amount::new(10),

@@ -97,6 +97,7 @@ fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &
         .field("Known as:", known_as)
         .field("On:", intent.network())
         .field("Fee at most:", quantity(state, intent.max_fee, intent.network().native_asset()))
+        .fields("Priority:", (!intent.priority.is_default()).then_some(intent.priority.name()))
         .fields("Fee account:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))

@@ -6,7 +6,7 @@
 
 use super::*;
 use crate::{
-    Bytes, Intent, KeyId, Network, SignerId, TransferId,
+    Bytes, Intent, KeyId, Network, Priority, SignerId, TransferId,
     deposit::BlockRef,
     reasons,
     tests::scenario::given,
@@ -88,6 +88,7 @@ fn attempted() -> Vec<TransferEvent> {
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: crate::AccountId(Uuid::from_u128(4)),
         max_fee: MAX_FEE,

@@ -215,6 +215,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::AttemptFound(_)
         | TransferEvent::ReturnAuthorized(_)
         | TransferEvent::MaxFeeRaised(_)
+        | TransferEvent::SpedUp(_)
         | TransferEvent::CancellationApproved(_)
         | TransferEvent::AttemptRefused(_)
         | TransferEvent::PartiallySigned(_)

@@ -3,7 +3,7 @@
 use super::narrator::{Narrator, listed, needed, with_details};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
-    AccountId, Amount, AssetAmounts, Intent, Stream, Txid,
+    AccountId, Amount, AssetAmounts, Intent, Priority, Stream, Txid,
     account::{AccountEvent, Cause},
     deposit::BlockRef,
     labels::LabelTarget,
@@ -81,6 +81,9 @@ impl TransferNarrator<'_> {
                     "Its quorum raised the highest fee to {max_fee}: proposal {}.",
                     raised.proposal
                 )
+            }
+            TransferEvent::SpedUp(sped_up) => {
+                format!("{} sped it up, within its max fee.", self.narrator.user(sped_up.user))
             }
             TransferEvent::CancellationApproved(approved) => format!(
                 "Its quorum wants the transfer canceled on the blockchain: proposal {}.",
@@ -167,6 +170,9 @@ impl TransferNarrator<'_> {
         }
         if intent.subtract_fee {
             lines.push("The destination receives the amount minus the fee.".into());
+        }
+        if intent.priority != Priority::default() {
+            lines.push(format!("Its priority is {}.", intent.priority.name()));
         }
         if intent.to_contract {
             lines.push("According to the server, the destination is a contract.".into());

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, Digest, Intent, Network, ProposalId, Spends, Stream,
-    TransferId, UserId, approval_message,
+    Amount, Bytes, Command, DepositId, Digest, Intent, Network, Priority, ProposalId, Spends,
+    Stream, TransferId, UserId, approval_message,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     fact_content,
@@ -365,6 +365,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: tron.account,
         max_fee: Amount::new(2_000_000),

@@ -14,7 +14,7 @@ use strongroom_chains::bitcoin::{
     multisig::{Descriptor, build},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Intent, Network,
+    AddressPath, Amount, Branch, Bytes, Intent, Network, Priority,
     wallet::{OutPoint, Utxo},
 };
 use strongroom_sandbox::{
@@ -213,6 +213,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         request: None,
         call: None,
         to_contract: false,
+        priority: Priority::Medium,
         external_id: None,
         fee_account: id.parse().unwrap(),
         max_fee: amount(10_000),

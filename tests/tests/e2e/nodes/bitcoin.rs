@@ -7,7 +7,7 @@
 use serde_json::json;
 use strongroom_chains::SignedTx;
 use strongroom_chains::bitcoin::BitcoinTxParams;
-use strongroom_domain::{Address, Amount, Tokens};
+use strongroom_domain::{Address, Amount, Priority, Tokens};
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode as _, NftCandidates, NodeError, OnChainBalance, RejectionReason,
     ScanScope, TransactionStatus,
@@ -306,7 +306,8 @@ async fn a_transaction_that_was_never_broadcast_is_unknown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_fee_rate_without_an_estimate_is_the_fallback() {
     for node in nodes() {
-        let BitcoinTxParams { per_kvb, floor_per_kvb } = node.client().fee_rate(6).await.unwrap();
+        let BitcoinTxParams { per_kvb, floor_per_kvb } =
+            node.client().fee_rate(Priority::Medium).await.unwrap();
         // Bitcoin Cash has no fee estimation, so the fallback is twice the minimum.
         assert_eq!(per_kvb, if node.network() == CASH { 2_000 } else { 10_000 });
         // 1000 on litecoind and btcd, and a tenth of it since Bitcoin Core 30.
@@ -323,7 +324,7 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
         let signed = SignedTx { raw: vec![1].into(), id: nobodys("01").into() };
         let refusals = [
             client.tip().await.unwrap_err(),
-            client.fee_rate(6).await.unwrap_err(),
+            client.fee_rate(Priority::Medium).await.unwrap_err(),
             client.submit(&signed, 0).await.unwrap_err(),
         ];
         for refusal in refusals {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
-use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
+use strongroom_domain::{Address, Amount, Network, Priority, Spends, Token, Tokens};
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode, EthereumNode, NodeError, RejectionReason, TransactionStatus,
 };
@@ -177,7 +177,7 @@ async fn the_fee_suggestion_is_enough_for_the_next_block() {
     let node = Anvil::start();
     let client = node.client();
     node.mine(1);
-    let suggestion = client.fee_suggestion().await.unwrap();
+    let suggestion = client.fee_suggestion(Priority::Medium).await.unwrap();
     assert!(suggestion.priority_fee > 0);
     assert_eq!((suggestion.gas, suggestion.other_costs), (21_000, 0));
     node.mine(1);

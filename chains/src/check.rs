@@ -19,7 +19,7 @@ use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Reason, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    fan_out_amounts, max_cancellation_fee, reasons,
+    fan_out_amounts, reasons,
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
@@ -39,8 +39,6 @@ pub struct TransferContext<'a> {
     pub wallet: WalletContext<'a>,
     /// The receiving wallet, if the payment must go to one of our own.
     pub receiver: Option<WalletContext<'a>>,
-    /// The fee limit that applies if the current attempt is a cancellation.
-    pub max_cancellation_fee: Amount,
 }
 
 /// The result of a successful [`check`].
@@ -72,7 +70,6 @@ impl<'a> TransferContext<'a> {
             receiver: receiver
                 .map(|wallet| WalletContext::from_state(state, wallet))
                 .transpose()?,
-            max_cancellation_fee: max_cancellation_fee(state, attempts),
         })
     }
 
@@ -328,7 +325,6 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
             wallet: context((authorized.active_wallet(), authorized.key()))
                 .paying(&attempts.request),
             receiver: authorized.receiver().map(context),
-            max_cancellation_fee: authorized.max_cancellation_fee(),
         }
     }
 }
@@ -373,7 +369,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     check_change_outputs(attempts, &decoded)?;
     // Determine the worst-case cost and the funds spent. A CPFP child is
     // evaluated together with its parent, because it can't confirm alone.
-    let (cost, max_fee, takes) = match attempts.returns {
+    let (cost, takes) = match attempts.returns {
         Some(ReturnPurpose::Cpfp { parent }) => {
             let parent_attempt = context.parent(parent)?;
             let parent_payment = context.decode(parent_attempt)?;
@@ -382,14 +378,13 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
                 return Err(mismatch(reasons::transaction_cpfp_inputs_mismatch()));
             }
             let cost = attempt.fee.checked_add(parent_payment.cost);
-            (cost, intent.max_fee, parent_payment.takes)
+            (cost, parent_payment.takes)
         }
-        Some(ReturnPurpose::Cancellation) => {
-            (Some(attempt.fee), context.max_cancellation_fee, without_cost(decoded.takes))
-        }
-        None => (Some(attempt.fee), intent.max_fee, decoded.takes),
+        Some(ReturnPurpose::Cancellation) => (Some(attempt.fee), without_cost(decoded.takes)),
+        None => (Some(attempt.fee), decoded.takes),
     };
-    // The max fee covers all attempts together, including the cost of failed ones.
+    // The fee limit covers all attempts together, including the cost of failed ones.
+    let max_fee = attempts.request.fee_limit();
     let lost = context.fees_lost_before(attempt.attempt)?;
     let total_cost = cost.and_then(|cost| cost.checked_add(lost));
     if total_cost.is_none_or(|cost| cost > max_fee) {
@@ -575,10 +570,7 @@ fn check_attempt(
     // `check` examines the current attempt, so substitute this one.
     let mut attempts = context.attempts.clone();
     (attempts.current, attempts.returns) = (authorized.clone(), *returns);
-    // The policy may have lowered the cancellation fee limit since the attempt was authorized, so
-    // none applies here.
-    let max_cancellation_fee = Amount::new(u128::MAX);
-    check(&TransferContext { attempts: &attempts, max_cancellation_fee, ..*context }, time)?;
+    check(&TransferContext { attempts: &attempts, ..*context }, time)?;
     let sender = context.wallet.sender();
     let verified = family(sender.network)
         .and_then(|family| family.check_signed(sender, &authorized.unsigned, &signed.raw))

@@ -283,8 +283,8 @@ pub struct StuckTransfer<'a> {
     /// Whether the next attempt is a cancellation or a CPFP child. `None` repeats the payment with
     /// a higher fee.
     pub returns: Option<ReturnPurpose>,
-    /// The fee limit for the next attempt: the approved max fee, minus what earlier attempts may
-    /// have cost.
+    /// The fee limit for the next attempt: the max fee and any subsidy, minus what earlier attempts
+    /// may have cost.
     pub max_fee: Amount,
 }
 
@@ -420,6 +420,27 @@ impl From<TransactionError> for PlanError {
             TransactionError::Format { .. } => Self::build_failed(error),
         }
     }
+}
+
+/// Lets a withdrawal take a nonce only if its max fee covers twice `base_cost`, the cost of its gas
+/// at the current base fee, plus `other_costs`.
+///
+/// Otherwise clients could set max fees that barely suffice, and leave every small rise to the gas
+/// station's subsidy. Automatic internal transfers are exempt, because we pay their fees anyway.
+pub(crate) fn check_nonce_headroom(
+    request: &TransferRequest,
+    base_cost: Amount,
+    other_costs: Amount,
+) -> Result<(), PlanError> {
+    let needed = base_cost.saturating_add(base_cost).saturating_add(other_costs);
+    let max_fee = request.intent.max_fee;
+    if request.is_automatic() || needed <= max_fee {
+        return Ok(());
+    }
+    let native = request.intent.network().native_asset();
+    let reason =
+        reasons::plan_max_fee_lacks_headroom(native.amount(max_fee), native.amount(needed));
+    Err(PlanError::AboveMaxFee(reason))
 }
 
 /// Returns every attempt that may have been signed, even if the log has no signatures for it.

@@ -308,6 +308,7 @@ impl Timeline<'_> {
             "transfer.attempt_found" => done("Found on the blockchain"),
             "transfer.attempt_broadcast" => done("Sent"),
             "transfer.max_fee_raised" => done("Higher fee approved"),
+            "transfer.fee_subsidized" => done("Fee subsidized by the gas station"),
             "transfer.sped_up" => done("Sped up"),
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
@@ -360,8 +361,11 @@ impl Timeline<'_> {
         let asset: Asset = row.read("asset").ok()?;
         let max_fee: Amount = row.read("max_fee").ok()?;
         let requested: Amount = row.read("amount").ok()?;
-        let expected_amount =
-            if row.get("subtract_fee") == true { requested.checked_sub(fee)? } else { requested };
+        let expected_amount = if row.get("subtract_fee") == true {
+            requested.checked_sub(fee.min(max_fee))?
+        } else {
+            requested
+        };
         let to = row.text("destination").to_owned();
         // First what was approved. Other payments are then shown beside nothing.
         payments.sort_by_key(|payment| payment.to != to);
@@ -378,6 +382,7 @@ impl Timeline<'_> {
         if approved.is_some() {
             lines.extend(compare_payments(tokens, approved.as_ref(), None));
         }
+        let max_fee = max_fee.saturating_add(row.read("fee_subsidy").unwrap_or_default());
         let shown = |fee| Some(full_amount(tokens, fee, asset.network().native_asset()));
         lines.push(ComparisonLine {
             what: "Highest fee",

@@ -70,7 +70,6 @@ fn policy(rules: usize) -> Policy {
         rules: (0..rules).map(rule).collect(),
         confirmations: BTreeMap::new(),
         finalized_after: [].into(),
-        cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: WINDOW_S,

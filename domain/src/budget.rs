@@ -1,5 +1,5 @@
 //! Fee budgets, which cap the cost of internal transfers (sweeps, consolidations and other
-//! transfers between our own addresses).
+//! transfers between our own addresses) and of fee subsidies.
 //!
 //! Internal transfers have no individual approval, so a compromised server could use them to burn
 //! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
@@ -28,7 +28,7 @@ pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
 pub struct FeeBudget {
     /// The current day, in days since the Unix epoch (UTC). 0 for a rotation's budget.
     day: u64,
-    /// The total cost of the internal transfers that have ended.
+    /// The total cost of the internal transfers that have ended, plus all fee subsidies.
     ended: Amount,
     in_flight: BTreeMap<TransferId, Reservation>,
 }
@@ -126,8 +126,13 @@ impl FeeBudget {
     /// Ends an internal transfer, replacing its reservation with the cost of its attempts.
     pub(crate) fn end(&mut self, id: TransferId) {
         if let Some(planned) = self.in_flight.remove(&id) {
-            self.ended = self.ended.saturating_add(planned.cost);
+            self.spend(planned.cost);
         }
+    }
+
+    /// Counts a cost that is never given back.
+    pub(crate) fn spend(&mut self, cost: Amount) {
+        self.ended = self.ended.saturating_add(cost);
     }
 }
 

@@ -225,6 +225,9 @@ pub enum Command {
     },
     /// Records an unsigned cancellation or CPFP child, which the server may then send to signers.
     AuthorizeReturn { transfer: TransferId, returned: transfer::ReturnAuthorized },
+    /// Lets the gas station pay up to `total` above the max fee of a transfer that blocks later
+    /// nonces or is being canceled. The increase counts against the fee budget of this entry's day.
+    SubsidizeFee { transfer: TransferId, total: Amount },
     /// Switches a transfer that has a transaction to high priority, and requests a fee bump within
     /// its max fee.
     SpeedUpTransfer { transfer: TransferId, user: UserId },

@@ -140,7 +140,8 @@ impl Intent {
         self.network == network && network.holds(self.asset)
     }
 
-    /// Returns the amount that reaches the destination if the network fee is `fee`.
+    /// Returns the amount that reaches the destination if the network fee is `fee`. At most the max
+    /// fee is subtracted, because a subsidy pays for anything above it.
     ///
     /// # Errors
     ///
@@ -153,6 +154,7 @@ impl Intent {
         if !self.asset.is_native() {
             return ErrorCode::AmountInvalid.refuse(reasons::subtract_fee_from_token());
         }
+        let fee = fee.min(self.max_fee);
         let left = self.amount.checked_sub(fee).filter(|left| !left.is_zero());
         left.ok_or_else(|| {
             Refusal::new(

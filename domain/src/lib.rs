@@ -128,8 +128,9 @@ pub use decision::{
 };
 pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, creditable_surplus,
-    explain_skipped, max_cancellation_fee,
+    explain_skipped,
 };
+pub use decision::{SubsidyHeadroom, can_subsidize};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,

@@ -679,6 +679,11 @@ impl State {
             if let TransferEvent::Confirmed(_) = event {
                 self.record_spent(id, request);
             }
+            if let TransferEvent::FeeSubsidized(subsidized) = event {
+                let budget = self.fee_budgets.entry(request.intent.network()).or_default();
+                *budget = std::mem::take(budget).on(time);
+                budget.spend(subsidized.amount);
+            }
             self.count_internal_transfer(id, request, event, time);
             self.record_own_payment(request, event, time);
         }
@@ -693,7 +698,7 @@ impl State {
         let wallet = self.active_wallet(request.intent.wallet).ok();
         let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
         let hold = |account| Some((account, *self.active_account(account).ok()?.holds.get(&id)?));
-        let holds = request.intent.payers().into_iter().filter_map(hold).collect();
+        let holds = request.accounts_with_holds().into_iter().filter_map(hold).collect();
         if let Some(transfer) = self.transfers.get_mut(&id) {
             transfer.record_spent(spent, holds);
         }
@@ -827,7 +832,8 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let is_gas =
         intent.asset.is_native() && !intent.subtract_fee && funds != FundsModel::NodeBalance;
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
-    let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
+    // Anything above the max fee is a subsidy, which was counted when it was granted.
+    let with_gas = |fee: Amount| fee.min(intent.max_fee).saturating_add(gas);
     if let TransferEvent::InternalRequested(_) = event {
         budget.begin(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::Reverted(_) = event {

@@ -119,7 +119,7 @@ def day():
     transfers = [request_withdrawal(client, f"withdrawal-{RUN}-{number}", addresses[number]) for number, client in enumerate(clients)]
     for transfer in transfers:
         paid = wait_for(f"/transactions/{transfer}", "transaction", lambda transfer: transfer["state"] == "confirmed")
-        books[paid["account"]] -= int(paid["amount"]) + int(paid["fee"])
+        books[paid["account"]] -= int(paid["amount"]) + min(int(paid["fee"]), int(paid["max_fee"]))
     seconds = time.monotonic() - began
     print(f"paid      {CLIENTS} new addresses in {seconds:.1f} s: {CLIENTS / seconds:.1f} withdrawals per second")
 

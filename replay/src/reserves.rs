@@ -459,7 +459,8 @@ fn reconciling_items(
                 add(receiver, intent.asset, stream, payment.confirmed.paid);
             }
         } else if !attempts.complete.is_empty() {
-            let spent = if stays { Ok(intent.max_fee_amounts()) } else { intent.to_reserve() };
+            let fee = [(intent.network().native_asset(), attempts.request.fee_limit())];
+            let spent = if stays { Ok(fee.into()) } else { attempts.request.to_reserve() };
             for (asset, amount) in spent.unwrap_or_default() {
                 add(intent.wallet, asset, stream, amount);
             }

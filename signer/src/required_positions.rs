@@ -95,6 +95,7 @@ impl RequiredPositions {
             | TransferEvent::Cleared(_)
             | TransferEvent::Approved(_)
             | TransferEvent::MaxFeeRaised(_)
+            | TransferEvent::FeeSubsidized(_)
             | TransferEvent::CancellationApproved(_)
             | TransferEvent::ReturnAuthorized(_)
             | TransferEvent::AttemptAuthorized(_)

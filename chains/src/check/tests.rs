@@ -40,7 +40,7 @@ use strongroom_domain::{
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     reasons,
     transfer::{
-        AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal,
+        AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, FeeSubsidized,
         InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer,
         TransferEvent, TransferRequest,
     },
@@ -368,12 +368,7 @@ impl ApprovedWithdrawal {
     /// Returns the view of the transfer that [`check`] takes.
     fn context(&self) -> TransferContext<'_> {
         let attempts = self.transfer.attempts().unwrap();
-        TransferContext {
-            attempts,
-            wallet: self.wallet_context(),
-            receiver: None,
-            max_cancellation_fee: sats(MAX_FEE),
-        }
+        TransferContext { attempts, wallet: self.wallet_context(), receiver: None }
     }
 
     /// Approves the current intent afresh, records `unsigned` as the first attempt, and runs the
@@ -634,13 +629,7 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
         let receiver =
             Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
         let attempts = withdrawal.transfer.attempts().unwrap();
-        let max_cancellation_fee = Amount::ZERO;
-        let context = TransferContext {
-            attempts,
-            wallet: withdrawal.wallet_context(),
-            receiver,
-            max_cancellation_fee,
-        };
+        let context = TransferContext { attempts, wallet: withdrawal.wallet_context(), receiver };
         refused(check(&context, NOW), ErrorCode::SignerAddress);
     }
 }
@@ -1048,32 +1037,47 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     assert!(decoded.payments.is_empty());
 }
 
+/// With `subtract_fee`, the destination still receives the amount less the approved max fee.
 #[test]
-fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
-    let network = Network::ETHEREUM_DEV;
-    let mut withdrawal = ApprovedWithdrawal::on(network);
-    let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    withdrawal.verify_attempt(payment).unwrap();
-    let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
-    let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 200, max_priority_fee: 3 };
-    let unsigned =
-        ethereum::cancel(ethereum::Chain::for_network(network).unwrap(), own, NONCE, gas).unwrap();
-    let attempt = withdrawal.attempt(unsigned.to_bytes());
-    withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt });
-    refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
-    let attempts = withdrawal.transfer.attempts().unwrap();
-    let max_cancellation_fee = sats(3 * MAX_FEE);
-    let context = TransferContext {
-        attempts,
-        wallet: withdrawal.wallet_context(),
-        receiver: None,
-        max_cancellation_fee,
+fn a_subsidy_lets_a_replacement_cost_more_than_the_max_fee() {
+    let gas = ethereum::EthereumTxParams {
+        next_base_fee: 100,
+        priority_fee: 3,
+        gas: MIN_GAS,
+        other_costs: 0,
     };
-    let hash = check(&context, NOW).unwrap().sign[0].hash().unwrap();
-    // Lowering the policy's limit doesn't invalidate an attempt that is already signed.
-    let signed = context.assemble(&[sign(hash)]).unwrap();
-    withdrawal.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
-    check_attempt(&withdrawal.context(), 2, NOW).unwrap();
+    let prices = crate::starknet::StarknetTxParams { l1_gas: 50, l2_gas: 100, l1_data_gas: 1 };
+    let markets =
+        [(Network::ETHEREUM_DEV, TxParams::new(&gas)), (Network::STARKNET, TxParams::new(&prices))];
+    let cancellation = Some(ReturnPurpose::Cancellation);
+    for (network, tx_params) in markets {
+        for (returns, subtract_fee) in [(None, false), (None, true), (cancellation, false)] {
+            let mut withdrawal = ApprovedWithdrawal::on(network);
+            withdrawal.reserve_native(5 * MAX_FEE);
+            withdrawal.intent.amount = sats(2 * MAX_FEE);
+            withdrawal.intent.subtract_fee = subtract_fee;
+            let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+            withdrawal.verify_attempt(payment).unwrap();
+            let attempts = withdrawal.attempts();
+            let stuck = StuckTransfer { attempts, returns, max_fee: sats(3 * MAX_FEE) };
+            let planner = crate::planner(network).unwrap();
+            let next = planner.replace(&withdrawal.wallet_context(), &stuck, &tx_params).unwrap();
+            let decoded = planner.decode(&withdrawal.wallet_context(), &next.unsigned).unwrap();
+            let arrives = sats(if subtract_fee { MAX_FEE } else { 2 * MAX_FEE });
+            assert!(decoded.payments.iter().all(|payment| payment.amount == arrives), "{network}");
+            let attempt = withdrawal.attempt(next.unsigned);
+            match returns {
+                Some(returns) => withdrawal.record(ReturnAuthorized { returns, attempt }),
+                None => withdrawal.record(attempt),
+            }
+            let total = next.fee.saturating_sub(sats(MAX_FEE));
+            let amount = total.saturating_sub(sats(1));
+            withdrawal.record(FeeSubsidized { account: id(), amount, total: amount });
+            assert_eq!(withdrawal.check().unwrap_err().reason.code(), "transaction_above_max_fee");
+            withdrawal.record(FeeSubsidized { account: id(), amount: sats(1), total });
+            withdrawal.check().unwrap();
+        }
+    }
 }
 
 /// A CPFP child and its parent also share the max fee.

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
-    WalletContext, family::bad, key_address,
+    WalletContext, family::bad, key_address, plan::check_nonce_headroom,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -78,6 +78,8 @@ impl Planner for Ethereum {
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
         let max_fee = max_fee_for_gas(chain, request.intent.max_fee, tx_params)?;
         let gas = gas_within_max_fee(chain, max_fee, tx_params, wanted)?;
+        let base_cost = Amount::new(u128::from(gas.limit).saturating_mul(tx_params.next_base_fee));
+        check_nonce_headroom(request, base_cost, Amount::new(tx_params.other_costs_reserve()))?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -262,6 +264,11 @@ impl UnpricedPayment<'_> {
             return UnsignedTx::validated(chain, fields).map_err(PlanError::build_failed);
         }
         let impossible = |error| PlanError::Impossible(build_reason(chain, error));
+        // The caller has capped `gas` at the fee limit, which a subsidy can put above the max fee.
+        let reserve = Amount::new(tx_params.other_costs_reserve());
+        let fee = gas.fee().map_err(PlanError::build_failed)?.saturating_add(reserve);
+        let amount = intent.amount_after_fee(fee)?;
+        let intent = &Intent { amount, subtract_fee: false, max_fee: fee, ..intent.clone() };
         if let Some(token) = tokens.get(intent.asset) {
             let payment = TokenPayment { from: &from()?, intent, token };
             return build_transfer(chain, &payment, nonce, gas).map_err(impossible);
@@ -269,9 +276,7 @@ impl UnpricedPayment<'_> {
         if !intent.asset.is_native() {
             return Err(PlanError::Impossible(reasons::token_not_in_policy(intent.asset)));
         }
-        let amount = intent.amount_after_fee(Amount::new(tx_params.other_costs_reserve()))?;
-        let intent = Intent { amount, ..intent.clone() };
-        build(chain, &intent, nonce, gas).map_err(impossible)
+        build(chain, intent, nonce, gas).map_err(impossible)
     }
 }
 

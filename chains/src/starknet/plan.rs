@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
-    family::bad,
+    family::bad, plan::check_nonce_headroom,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -72,6 +72,7 @@ impl Planner for Starknet {
         let sender =
             Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
         let planned = fee_params.plan(sender, Some((&request.intent, &payer.tokens)))?;
+        check_nonce_headroom(request, fee_params.current_cost(), Amount::ZERO)?;
         Ok((planned, Spends::AccountNonce(ledger_nonce)))
     }
 
@@ -154,17 +155,22 @@ struct FeeParams<'a> {
 }
 
 impl FeeParams<'_> {
+    /// Returns the cost at the latest prices. Saturates on overflow.
+    fn current_cost(&self) -> Amount {
+        // Nonce 0 is the account's deployment, so its first payment has nonce 1.
+        let is_first = self.nonce == 1;
+        let bounds = bounds(self.tx_params, self.gas, 100);
+        bounds.and_then(|bounds| cost(&bounds, is_first)).unwrap_or(Amount::new(u128::MAX))
+    }
+
     /// Computes the resource bounds at [`OFFER_PERCENT`] of the latest prices, raised to what a
     /// replacement needs and capped by the max fee.
     ///
     /// Fails if the max fee doesn't cover the current prices or the replacement's minimum.
     fn bounds(&self, network: Network) -> Result<Bounds, PlanError> {
-        // Nonce 0 is the account's deployment, so its first payment has nonce 1.
-        let is_first = self.nonce == 1;
         let above_max_fee = |fee| PlanError::above_max_fee(network, fee, self.max_fee);
         let bounds_at = |percent| bounds(self.tx_params, self.gas, percent);
-        let current_cost = bounds_at(100).and_then(|bounds| cost(&bounds, is_first));
-        let current_cost = current_cost.ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))?;
+        let current_cost = self.current_cost();
         let min_percent =
             self.min_price.saturating_mul(100).div_ceil(self.tx_params.l2_gas.max(1)).max(100);
         let scaled_max_fee = self.max_fee.units().saturating_mul(100);

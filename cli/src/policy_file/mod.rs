@@ -14,7 +14,7 @@ use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::canonicalize;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
+    AccountId, Asset, Bytes, Network, Token, TokenId, Tokens,
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, Label, ListRules,
@@ -39,9 +39,6 @@ struct PolicyText {
     confirmations: BTreeMap<Network, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     finalized_after: BTreeMap<Network, u32>,
-    /// In whole units of the network's native asset.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    cancellation_fees: BTreeMap<Network, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tokens: BTreeMap<Asset, TokenText>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -208,11 +205,6 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         let address = within(format!("the destination {label}"), address)?;
         Ok(Destination { network, address, label, calls })
     };
-    let cancellation_fee = |(network, text): (Network, String)| {
-        let max = parse_amount(&text, network.decimals());
-        Ok((network, within(format!("the cancellation fee on {network}"), max)?))
-    };
-    let cancellation_fees = file.cancellation_fees.into_iter().map(cancellation_fee);
     let gas_station = file
         .gas_station
         .into_iter()
@@ -227,7 +219,6 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         book_transfers: book_transfers.collect::<Result<_>>()?,
         confirmations: file.confirmations,
         finalized_after: file.finalized_after,
-        cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
         tokens: Tokens(tokens.collect::<Result<_>>()?),
         gas_station: gas_station.collect::<Result<_>>()?,
         proposal_lifetime_s: file.proposals_stay_open.0,
@@ -277,8 +268,6 @@ pub fn write(policy: &Policy) -> Result<String> {
         address: destination.address.to_string(),
         calls: destination.calls.clone(),
     };
-    let cancellation_fee =
-        |(network, max): (&Network, &Amount)| (*network, format_amount(*max, network.decimals()));
     let gas_station = |(network, gas_station): (&Network, &GasStation)| {
         let max_fee = format_amount(gas_station.max_fee, network.decimals());
         let per_day = format_amount(gas_station.per_day, network.decimals());
@@ -304,7 +293,6 @@ pub fn write(policy: &Policy) -> Result<String> {
         book_transfers: policy.book_transfers.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
         finalized_after: policy.finalized_after.clone(),
-        cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),
         tokens: policy.tokens.0.iter().map(token).collect(),
         gas_station: policy.gas_station.iter().map(gas_station).collect(),
         prices: policy.prices.as_ref().map(|source| PricesText {

@@ -94,9 +94,11 @@ strongroom_domain::define_reasons! {
     stuck_not_replaceable(cause: Reason) =
         "the transaction is stuck: {cause}",
         next "Wait for lower fees, or propose to cancel the transfer";
-    stuck_at_cancellation_fee_limit(cause: Reason) =
-        "the transaction is stuck: {cause}",
-        next "Propose a policy with a higher cancellation fee for this network";
+    stuck_without_subsidy(cause: Reason, obstacle: Reason) =
+        "the transaction is stuck ({cause}), and the gas station can't subsidize it: {obstacle}",
+        next "Propose a higher max fee, or fund the gas station and check its limits";
+    awaiting_earlier_nonce(transfer: TransferId) =
+        "waiting for transfer {transfer}, which has an earlier nonce and is underpriced too";
     stuck_at_max_fee(cause: Reason) =
         "the transaction is stuck: {cause}",
         next "Propose a higher max fee, or propose to cancel the transfer";

@@ -1,13 +1,23 @@
-//! Prices a replacement: its priority, and whether a fee bump is due.
+//! Prices a replacement: its priority, whether a fee bump is due, and whether the gas station must
+//! subsidize it (decision 0075).
+//!
+//! Subsidies come from a limited daily budget, so the server grants them sparingly: in nonce order,
+//! at no more than medium priority, and only if the result can confirm.
 
-use super::Transfers;
-use crate::{lookup::active_wallet, worker::StepError};
+use super::{SHORT_WAIT, Transfers};
+use crate::{
+    CommandError,
+    lookup::active_wallet,
+    reasons,
+    worker::{Next, StepError},
+};
 use std::collections::BTreeMap;
 use strongroom_chains::{
     PlanError, PlannedTx, StuckTransfer, TransferContext, TxParams, WalletContext, planner,
 };
 use strongroom_domain::{
-    Amount, Priority, Refusal, State,
+    Amount, Bytes, Command, Priority, Refusal, State, SubsidyHeadroom, Timestamp, can_subsidize,
+    governance::Role,
     transfer::{Attempts, ReturnPurpose},
 };
 
@@ -58,6 +68,52 @@ impl Replacement<'_> {
         let stuck = StuckTransfer { attempts, returns, max_fee };
         planner(request.intent.network())?.replace(&context, &stuck, tx_params)
     }
+
+    fn is_underpriced(&self, unsigned: &Bytes) -> bool {
+        let network = self.attempts.request.intent.network();
+        let is_underpriced = planner(network)
+            .ok()
+            .and_then(|planner| planner.is_underpriced(network, unsigned, self.tx_params));
+        is_underpriced.unwrap_or(false)
+    }
+
+    /// Returns whether the fee limit keeps `planned` from replacing a transaction that must be
+    /// replaced. A speed-up alone never makes that necessary.
+    fn needs_subsidy(&self, planned: &Result<PlannedTx, PlanError>) -> bool {
+        let attempts = self.attempts;
+        let is_speed_up = attempts.is_bump_requested() && attempts.returns == self.returns;
+        let must_cancel = self.returns == Some(ReturnPurpose::Cancellation) && !is_speed_up;
+        let is_limited = match planned {
+            Ok(planned) => self.is_underpriced(&planned.unsigned),
+            Err(error) => matches!(error, PlanError::AboveMaxFee(_)),
+        };
+        is_limited && (must_cancel || self.is_underpriced(&attempts.current.unsigned))
+    }
+
+    /// Returns the closest underpriced transfer with an earlier nonce.
+    fn underpriced_predecessor(&self, state: &State) -> Option<Attempts> {
+        let (nonce, queue) = nonce_queue(state, self.attempts)?;
+        let mut earlier = queue.range(..nonce).map(|(_, earlier)| *earlier);
+        earlier.rfind(|earlier| self.is_underpriced(&earlier.current.unsigned)).cloned()
+    }
+
+    /// Returns the total subsidy with which the attempt pays the market fee, or why the gas station
+    /// can't provide it.
+    fn required_subsidy(&self, state: &State, now: Timestamp) -> Result<Amount, Refusal> {
+        let request = &self.attempts.request;
+        let headroom = SubsidyHeadroom::for_transfer(state, request, now)?;
+        let planned = match self.plan(state, request.fee_limit().saturating_add(headroom.amount)) {
+            Ok(planned) => planned,
+            Err(PlanError::AboveMaxFee(_)) => return Err(headroom.limit),
+            Err(error) => return Err(Refusal::new(headroom.limit.code, error.reason())),
+        };
+        // Even an underpriced cancellation is useful, because it evicts the payment from mempools.
+        if self.is_underpriced(&planned.unsigned) && self.attempts.returns == self.returns {
+            return Err(headroom.limit);
+        }
+        let cost = planned.fee.saturating_add(self.lost_fees(state)?);
+        Ok(cost.saturating_sub(request.intent.max_fee))
+    }
 }
 
 impl Transfers {
@@ -83,10 +139,59 @@ impl Transfers {
             let tx_params = &self.replacement_params(attempts).await?;
             let bump = Replacement { attempts, returns: attempts.returns, tx_params };
             // An unaffordable bump deserves an alert only if the transaction is underpriced.
-            if self.bus.read(|state| bump.plan(state, attempts.request.intent.max_fee)).is_ok() {
+            if self.bus.read(|state| bump.plan(state, attempts.request.fee_limit())).is_ok() {
                 return Ok(true);
             }
         }
         Ok((is_stuck || is_requested) && self.is_underpriced(attempts).await?)
+    }
+
+    /// Grants a subsidy if the transfer qualifies and the replacement `planned` within its fee limit
+    /// falls short. The next step then plans it again. Returns `None` to continue with `planned`.
+    pub(super) async fn subsidize(
+        &self,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+        planned: &Result<PlannedTx, PlanError>,
+    ) -> Result<Option<Next>, StepError> {
+        if !self.bus.read(|state| can_subsidize(state, attempts)) {
+            return Ok(None);
+        }
+        let intent = &attempts.request.intent;
+        // The gas station unblocks the wallet, but doesn't buy anyone a high priority.
+        let priority = self.bus.read(|state| inherited_priority(state, attempts));
+        let priority = priority.min(Priority::Medium);
+        let tx_params = &self.nodes.tx_params_for(intent.network(), priority).await?;
+        let replacement = Replacement { attempts, returns, tx_params };
+        if !replacement.needs_subsidy(planned) {
+            return Ok(None);
+        }
+        // Otherwise later nonces could use up the budget, and still wait for an earlier one. An
+        // approved cancellation doesn't wait, because its payment could confirm in the meantime.
+        let earlier = self.bus.read(|state| replacement.underpriced_predecessor(state));
+        if let Some(earlier) = earlier.filter(|_| !attempts.is_cancellation_approved())
+            && !self.is_in_block(&earlier).await?
+        {
+            let reason = reasons::awaiting_earlier_nonce(earlier.request.intent.transfer);
+            return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
+        }
+        let now = self.bus.now();
+        let refusal = match self.bus.read(|state| replacement.required_subsidy(state, now)) {
+            Ok(total) if total <= attempts.request.subsidy() => return Ok(None),
+            Ok(total) => {
+                let command = Command::SubsidizeFee { transfer: intent.transfer, total };
+                match self.bus.record(command).await {
+                    Ok(_) => return Ok(Some(Next::Continue)),
+                    Err(CommandError::Refused(refusal)) => refusal,
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            Err(refusal) => refusal,
+        };
+        // Without a subsidy, first use what is left of the max fee.
+        Ok(planned.as_ref().err().map(|error| {
+            let reason = reasons::stuck_without_subsidy(error.reason(), refusal.reason);
+            self.alert(reason, Role::Initiator)
+        }))
     }
 }

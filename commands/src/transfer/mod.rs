@@ -10,6 +10,7 @@
 //! | signed | `submit`: give the transaction to a node | a transaction that the node knows already |
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that excludes the earlier ones | nothing, or the attempt |
+//! | broadcast, at its max fee, and in the way of later nonces | `fees`: let the gas station subsidize it | nothing, or the subsidy |
 //!
 //! **There is no way back** once the last required signer has responded to the request for its part of the
 //! signature, because a complete signature may exist. Before that, `FailTransfer` voids the hold, frees the

@@ -5,7 +5,9 @@
 //! the wallet.
 
 use super::{
-    Transfers, wait_for_key,
+    Transfers,
+    fees::Replacement,
+    wait_for_key,
     watch::{OnChain, Watching},
 };
 use crate::worker::{Next, StateReason, StepError};
@@ -13,14 +15,11 @@ use crate::{
     lookup::{active_wallet, key_and_participants},
     reasons,
 };
-use strongroom_chains::{
-    Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
-};
+use strongroom_chains::{Estimate, PlanError, PlannedTx, TransferContext, planner};
 use strongroom_domain::{
-    Command, Network, Reason, Refusal, SignerId, State, TransferId,
+    Command, Network, Refusal, SignerId, State, TransferId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
-    max_cancellation_fee,
     transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
@@ -157,27 +156,21 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let network = attempts.request.intent.network();
-        let family = planner(network)?;
         let tx_params = &self.replacement_params(attempts).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
             let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
             let participants = key_and_participants(state, active_wallet.key)?;
-            let approved = attempts.request.intent.max_fee;
-            let max_fee = if cancels { max_cancellation_fee(state, attempts) } else { approved };
-            // Earlier attempts may have paid fees without moving anything, and the max fee is for all attempts together.
-            let lost_fees =
-                TransferContext::from_state(state, id)?.fees_lost_before(next_number)?;
-            let remaining_max_fee = max_fee.checked_sub(lost_fees).unwrap_or_default();
-            let stuck = StuckTransfer { attempts, returns, max_fee: remaining_max_fee };
-            let context = WalletContext::from_state(state, attempts.request.intent.wallet)?
-                .paying(&attempts.request);
-            Ok::<_, Refusal>((family.replace(&context, &stuck, &tx_params), participants))
+            let replacement = Replacement { attempts, returns, tx_params };
+            Ok::<_, Refusal>((replacement.plan(state, attempts.request.fee_limit()), participants))
         });
         let (planned, (key, participants)) = match planned {
             Ok(planned) => planned,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
+        if let Some(next) = self.subsidize(attempts, returns, &planned).await? {
+            return Ok(next);
+        }
         let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
@@ -212,21 +205,20 @@ impl Transfers {
         cancels: bool,
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
-        let (reason, role) = match plan_error {
+        let reason = match plan_error {
             PlanError::Expired => {
                 return self.expire_attempts(id, attempts.request.intent.network()).await;
             }
-            PlanError::AboveMaxFee(reason) => above_max_fee(attempts, cancels, reason),
-            PlanError::WouldFail(reason) => {
-                (reasons::stuck_replacement_would_fail(reason), Role::Initiator)
+            PlanError::AboveMaxFee(reason) if cancels || attempts.request.is_automatic() => {
+                reasons::stuck_at_fixed_max_fee(reason)
             }
+            PlanError::AboveMaxFee(reason) => reasons::stuck_at_max_fee(reason),
+            PlanError::WouldFail(reason) => reasons::stuck_replacement_would_fail(reason),
             PlanError::NotYet(reason)
             | PlanError::TooLarge(reason)
-            | PlanError::Impossible(reason) => {
-                (reasons::stuck_not_replaceable(reason), Role::Initiator)
-            }
+            | PlanError::Impossible(reason) => reasons::stuck_not_replaceable(reason),
         };
-        Ok(self.alert(reason, role))
+        Ok(self.alert(reason, Role::Initiator))
     }
 
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
@@ -301,17 +293,5 @@ impl Transfers {
             family.is_underpriced(network, current, &tx_params)
         };
         Ok(is_underpriced.unwrap_or(false))
-    }
-}
-
-/// Returns who can do what if a replacement would cost too much.
-fn above_max_fee(attempts: &Attempts, cancels: bool, cause: Reason) -> (Reason, Role) {
-    let is_payment = !cancels && !attempts.request.is_automatic();
-    if attempts.is_cancellation_approved() {
-        (reasons::stuck_at_cancellation_fee_limit(cause), Role::Compliance)
-    } else if is_payment {
-        (reasons::stuck_at_max_fee(cause), Role::Initiator)
-    } else {
-        (reasons::stuck_at_fixed_max_fee(cause), Role::Initiator)
     }
 }

@@ -98,7 +98,7 @@ impl Watching {
         rejection: &BroadcastRejection,
     ) -> Option<BroadcastRejection> {
         let attempt = attempts.current.attempt;
-        let max_fee = attempts.request.intent.max_fee;
+        let max_fee = attempts.request.fee_limit();
         self.last_rejection =
             remember_rejection(self.last_rejection.take(), attempt, max_fee, rejection);
         let last = self.last_rejection.as_ref().filter(|last| last.is_repeated);

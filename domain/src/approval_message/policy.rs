@@ -123,7 +123,6 @@ impl PolicyParts {
             book_transfers,
             confirmations,
             finalized_after,
-            cancellation_fees,
             tokens,
             gas_station,
             proposal_lifetime_s,
@@ -151,13 +150,6 @@ impl PolicyParts {
                 phrase!("after {} blocks", blocks),
                 blocks,
             );
-        }
-        for (network, max) in cancellation_fees {
-            let cost = phrase!(
-                "may cost at most {}",
-                Phrase::quantity(tokens, *max, network.native_asset())
-            );
-            facts.add(phrase!("a cancellation on {}", network), cost, max);
         }
         facts.add_tokens(tokens);
         facts.add_gas_station(accounts, tokens, gas_station);
@@ -283,7 +275,7 @@ impl PolicyParts {
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
                 "account {}{} can pay any client's token fees and, without approval, up to {} \
-                 per internal transfer and {} per day",
+                 per internal transfer or fee subsidy and {} per day",
                 account,
                 active_account
                     .map(|active_account| phrase!(" of client {}", active_account.client)),

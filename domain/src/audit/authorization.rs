@@ -35,7 +35,6 @@ pub struct SignableAttempt<'log> {
     receiver: Option<(&'log ActiveWallet, &'log ActiveKey)>,
     attempts: &'log Attempts,
     tokens: &'log Tokens,
-    max_cancellation_fee: Amount,
     delay_s: u64,
     members: Vec<AuthorizedMember<'log>>,
 }
@@ -86,11 +85,6 @@ impl<'log> SignableAttempt<'log> {
     /// Returns the tokens that the current policy admits.
     pub const fn tokens(&self) -> &'log Tokens {
         self.tokens
-    }
-
-    /// Returns the maximum fee that applies if the attempt is a cancellation.
-    pub const fn max_cancellation_fee(&self) -> Amount {
-        self.max_cancellation_fee
     }
 
     /// Returns the ID of the paying wallet.
@@ -198,7 +192,6 @@ pub(super) fn authorized(
         receiver: receiver(state, attempts)?,
         attempts,
         tokens: &state.policy()?.tokens,
-        max_cancellation_fee: decision::max_cancellation_fee(state, attempts),
         delay_s,
         members,
     })

@@ -118,7 +118,7 @@ pub(super) fn authorize(
     let reserve_balance = |account_nonce, own_pays_fee| {
         let transfer = id;
         let from = request.sender();
-        let sums = intent.to_reserve()?;
+        let sums = request.to_reserve()?;
         let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, sums };
         Ok::<_, Refusal>(wallet::Command::ReserveBalance(reserved))
     };

@@ -2,7 +2,7 @@
 //!
 //! A *hold* reserves part of an account's balance until the transfer confirms or ends unpaid. A
 //! token transfer has two holds, in two accounts: one for the token and one for the fee in the
-//! native asset.
+//! native asset. A fee subsidy adds one in the gas station account.
 
 use super::DecisionResult;
 use crate::{
@@ -10,12 +10,6 @@ use crate::{
     account::{self, Charge},
     transfer::{ConfirmedTransfer, TransferRequest},
 };
-use std::collections::BTreeSet;
-
-/// Returns the accounts that have a hold for a transfer. A batch has none, because each member keeps its own.
-fn accounts_with_holds(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
-    if state.transfer(intent.transfer).is_batch() { BTreeSet::new() } else { intent.payers() }
-}
 
 /// Places a hold for each amount in `sums`, on the account that pays in that asset.
 pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
@@ -30,7 +24,7 @@ pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> Deci
 pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
     let void =
         |id| state.decide_account(id, account::Command::VoidHold { transfer: intent.transfer });
-    accounts_with_holds(state, intent).into_iter().map(void).collect()
+    state.request(intent.transfer)?.accounts_with_holds().into_iter().map(void).collect()
 }
 
 /// Raises the hold that covers the network fee. `sums` holds the transfer's new totals, not the
@@ -41,27 +35,40 @@ pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> Deci
     state.decide_account(intent.fee_account, raise)
 }
 
-/// Splits `paid` and `fee` between account `id`, which pays at most its `hold`, and the
-/// institution, which bears the rest.
-fn split(
+/// Splits `paid` and `fee` among the accounts with holds, none of which pays more than its `hold`.
+///
+/// The fee account pays the fee up to the max fee, and subsidies cover what is above it. The
+/// institution bears any remainder, which arises from uncapped costs, or if a more expensive attempt
+/// confirms after a reorg.
+fn charges(
     request: &TransferRequest,
-    id: AccountId,
-    hold: Amount,
+    hold: impl Fn(AccountId) -> Amount,
     paid: Amount,
     fee: Amount,
-) -> Charge {
+) -> Vec<Charge> {
     let intent = &request.intent;
-    // An internal transfer's amount stays in our custody, so no account is charged for it.
-    let paid = if id == intent.account && request.internal.is_none() { paid } else { Amount::ZERO };
-    let fee = if id == intent.fee_account { fee } else { Amount::ZERO };
-    let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();
-    // After a reorg, a different attempt can pay more than the restored hold.
-    let own_paid = paid.min(hold);
-    let own_fee = fee.min(intent.max_fee).min(rest(hold, own_paid));
-    let institution_share =
-        rest(paid, own_paid).checked_add(rest(fee, own_fee)).unwrap_or_default();
     let Intent { transfer, wallet, .. } = *intent;
-    Charge { account: id, transfer, wallet, paid: own_paid, fee: own_fee, institution_share }
+    let mut excess = fee.saturating_sub(intent.max_fee);
+    let uncovered = fee.saturating_sub(request.fee_limit());
+    let charge = |account| {
+        // An internal transfer's amount stays in our custody, so no account is charged for it.
+        let pays_amount = account == intent.account && request.internal.is_none();
+        let paid = if pays_amount { paid } else { Amount::ZERO };
+        let (approved, uncovered) = if account == intent.fee_account {
+            (fee.min(intent.max_fee), uncovered)
+        } else {
+            (Amount::ZERO, Amount::ZERO)
+        };
+        let subsidized = excess.min(request.subsidy_from(account));
+        excess = excess.saturating_sub(subsidized);
+        let fee = approved.saturating_add(subsidized);
+        let own_paid = paid.min(hold(account));
+        let own_fee = fee.min(hold(account).saturating_sub(own_paid));
+        let above_hold = paid.saturating_sub(own_paid).saturating_add(fee.saturating_sub(own_fee));
+        let institution_share = above_hold.saturating_add(uncovered);
+        Charge { account, transfer, wallet, paid: own_paid, fee: own_fee, institution_share }
+    };
+    request.accounts_with_holds().into_iter().map(charge).collect()
 }
 
 /// Debits a confirmed transaction's amount and fee, and releases the rest of the holds.
@@ -71,25 +78,24 @@ pub(super) fn post(
     paid: Amount,
     fee: Amount,
 ) -> DecisionResult {
-    let post = |id| {
-        let hold = state
-            .active_account(id)?
-            .holds
-            .get(&request.intent.transfer)
-            .copied()
-            .unwrap_or_default();
-        state.decide_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
+    let hold = |id| {
+        let account = state.active_account(id).ok();
+        let hold = account.and_then(|account| account.holds.get(&request.intent.transfer));
+        hold.copied().unwrap_or_default()
     };
-    accounts_with_holds(state, &request.intent).into_iter().map(post).collect()
+    let post =
+        |charge: Charge| state.decide_account(charge.account, account::Command::PostHold(charge));
+    charges(request, hold, paid, fee).into_iter().map(post).collect()
 }
 
 /// Reverses a transfer that a reorg reverted, and puts the refunded amounts back on hold.
 pub(super) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
-    let request = &payment.attempts.request;
-    let restore = |id| {
-        let hold = payment.holds.get(&id).copied().unwrap_or_default();
-        let charge = split(request, id, hold, payment.confirmed.paid, payment.confirmed.fee);
-        state.decide_account(id, account::Command::Restore(charge))
-    };
-    accounts_with_holds(state, &request.intent).into_iter().map(restore).collect()
+    let ConfirmedTransfer { attempts, confirmed, holds, .. } = payment;
+    let hold = |id| holds.get(&id).copied().unwrap_or_default();
+    let restore =
+        |charge: Charge| state.decide_account(charge.account, account::Command::Restore(charge));
+    charges(&attempts.request, hold, confirmed.paid, confirmed.fee)
+        .into_iter()
+        .map(restore)
+        .collect()
 }

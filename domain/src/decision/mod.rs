@@ -40,6 +40,7 @@ mod rotation;
 pub(crate) mod screening;
 pub(crate) mod signers;
 pub(crate) mod stuck;
+pub(crate) mod subsidy;
 mod tiers;
 pub(crate) mod unsolicited;
 mod wallets;
@@ -71,8 +72,8 @@ pub use screening::{
     ScreeningStatus, checks_of, newest_result, permanent_refusal, screening_status,
 };
 pub use signers::{check_builds, check_trusted};
-pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
+pub use subsidy::{SubsidyHeadroom, can_subsidize};
 pub(crate) use wallets::balance_of;
 pub use wallets::next_path;
 
@@ -289,6 +290,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::AuthorizeReturn { transfer, returned } => {
             stuck::authorize_return(state, transfer, returned, now)
         }
+        C::SubsidizeFee { transfer, total } => subsidy::subsidize(state, transfer, total, now),
         C::SpeedUpTransfer { transfer, user } => stuck::speed_up(state, transfer, user),
         C::ConfirmCancellation { transfer, canceled_on_chain, change } => {
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)

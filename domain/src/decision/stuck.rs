@@ -10,15 +10,15 @@ use super::{
     DecisionResult, Events,
     execution::{charge, check_attempt, fulfill, release, void},
     freeze, observers,
+    subsidy::has_cancellations,
 };
 use crate::{
-    Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid, UserId,
-    WalletId,
+    Amount, ErrorCode, ProposalId, Refusal, State, Timestamp, TransferId, Txid, UserId, WalletId,
     governance::Role,
     reasons,
     transfer::{
-        self, Attempts, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose,
-        SignedAttempt, Transfer,
+        self, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose, SignedAttempt,
+        Transfer,
     },
     wallet::{self, Utxo},
 };
@@ -32,7 +32,6 @@ pub(super) fn authorize_return(
     now: Timestamp,
 ) -> DecisionResult {
     let request = state.request(id)?;
-    let transfer = state.transfer(id);
     let intent = &request.intent;
     freeze::check_request(state, request, Some(returned.returns))?;
     super::internal_transfers::check_budget(state, request, now)?;
@@ -45,25 +44,11 @@ pub(super) fn authorize_return(
     {
         return ErrorCode::AttemptState.refuse(reasons::cpfp_requires_utxos(wallet.network));
     }
-    if matches!(wallet.network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance) {
+    if !has_cancellations(wallet.network.funds()) {
         return ErrorCode::AttemptState
             .refuse(reasons::network_has_no_cancellation(wallet.network));
     }
-    let attempts = transfer.attempts();
-    let max_cancellation_fee =
-        attempts.map_or(intent.max_fee, |attempts| max_cancellation_fee(state, attempts));
-    state.decide_transfer(id, transfer::Command::Return { returned, max_cancellation_fee })
-}
-
-/// Returns the highest fee that a cancellation of this transfer may pay.
-///
-/// If a quorum approved the cancellation, this can exceed the transfer's max fee. Otherwise a
-/// payment whose fee has become too low to confirm would block all later nonces.
-pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
-    let intent = &attempts.request.intent;
-    let governance =
-        state.governance.in_force().ok().filter(|_| attempts.is_cancellation_approved());
-    governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
+    state.decide_transfer(id, transfer::Command::Return(returned))
 }
 
 /// Speeds a transfer up. This needs no approval, because the max fee stays the same.
@@ -118,10 +103,7 @@ pub(super) fn expire_attempts(
 ) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    if !matches!(
-        request.intent.network().funds(),
-        FundsModel::AccountWithExpiry | FundsModel::NodeBalance
-    ) {
+    if has_cancellations(request.intent.network().funds()) {
         return ErrorCode::TransferState
             .refuse(reasons::network_has_no_expiry(request.intent.network()));
     }

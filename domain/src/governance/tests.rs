@@ -27,7 +27,6 @@ fn policy(version: u32) -> Policy {
         rules: Vec::new(),
         confirmations: BTreeMap::new(),
         finalized_after: [].into(),
-        cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: 60,

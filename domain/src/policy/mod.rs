@@ -41,8 +41,7 @@ pub use rules::*;
 pub use span::TimeSpan;
 
 use crate::{
-    AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, call::Function,
-    clients::Clients,
+    AccountId, Address, Amount, Bytes, ClientId, Network, Tokens, call::Function, clients::Clients,
 };
 use evaluate::{Evaluation, RuleOutcome};
 use serde::{Deserialize, Serialize};
@@ -84,10 +83,6 @@ pub struct Policy {
     /// Per-network overrides of the finality depth, in blocks. See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized_after: BTreeMap<Network, u32>,
-    /// The highest fee for a cancellation that a quorum approved, in base units of the native
-    /// asset. The institution pays the part that exceeds the withdrawal's max fee.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub cancellation_fees: BTreeMap<Network, Amount>,
     /// The admitted tokens. A token is never removed, because earlier log entries refer to it.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
@@ -111,7 +106,7 @@ pub struct Policy {
 }
 
 /// The fee account and limits for automatic internal transfers on one network, such as sweeps and
-/// gas top-ups. These transfers need no approval.
+/// gas top-ups, and for fee subsidies. Neither needs an approval.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GasStation {
@@ -119,9 +114,10 @@ pub struct GasStation {
     /// any client's token transfers.
     pub account: AccountId,
     /// The most that one internal transfer may cost, in base units of the native asset. Gas sent to
-    /// an address counts as cost, because the sweep from that address consumes it.
+    /// an address counts as cost, because the sweep from that address consumes it. Also the largest
+    /// subsidy for one transfer.
     pub max_fee: Amount,
-    /// The most that all internal transfers of one UTC day may cost together, in the same unit.
+    /// The most that all internal transfers and subsidies of one UTC day may cost, in the same unit.
     pub per_day: Amount,
     /// The institution's own node, on networks where a node holds the wallet's funds (Lightning).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,13 +163,6 @@ impl Policy {
         // A payment through our own Lightning node is final immediately.
         let usual = if network.has_own_node() { 1 } else { DEFAULT_FINALIZED_AFTER };
         configured.unwrap_or(usual).max(confirmations.unwrap_or_default())
-    }
-
-    /// Returns the highest fee for a cancellation of `intent` that a quorum approved. It is at
-    /// least the intent's max fee.
-    pub fn max_cancellation_fee(&self, intent: &Intent) -> Amount {
-        let configured = self.cancellation_fees.get(&intent.network()).copied();
-        configured.unwrap_or_default().max(intent.max_fee)
     }
 
     /// Returns the allowlist entry for an address, falling back to the network's `any` entry.

@@ -94,7 +94,6 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             rules: Vec::new(),
             confirmations: BTreeMap::new(),
             finalized_after: [].into(),
-            cancellation_fees: [].into(),
             tokens: Tokens::default(),
             gas_station: [].into(),
             proposal_lifetime_s: 60,

@@ -60,9 +60,9 @@ crate::define_reasons! {
     network_without_confirmations(network: Network) =
         "{network} has no confirmation depth, so its transactions are never confirmed",
         next "Add it to `confirmations`";
-    network_without_cancellation_fee(network: Network) =
-        "{network} has no cancellation fee, so an underpriced transaction can block its wallet",
-        next "Add it to `cancellation_fees`";
+    network_without_gas_station(network: Network) =
+        "{network} has no gas station, so an underpriced transaction can block its wallet",
+        next "Add it to `gas_station`";
     well_known_decimals_differ(asset: Asset, decimals: u8, expected: u8) =
         "{asset} has {decimals} decimals in the policy, but its contract has {expected}";
     well_known_contract_differs(asset: Asset, id: &TokenId, expected: &TokenId) =

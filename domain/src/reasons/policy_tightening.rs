@@ -34,8 +34,6 @@ crate::define_reasons! {
         "a network was added or removed, or requires fewer confirmations";
     finality_depth_lowered() =
         "a network's transactions would be finalized after fewer blocks";
-    cancellation_fee_raised() =
-        "a cancellation fee was added or raised";
     screening_automated() =
         "the compliance server could clear transfers that now require manual review";
     compliance_settings_removed() =

@@ -80,6 +80,23 @@ crate::define_reasons! {
     max_fee_not_increased(current: AssetAmount) =
         "the new max fee must be higher than the current {current}";
 
+    subsidy_not_needed() =
+        "the gas station subsidizes a transfer only if it blocks later nonces, or if a quorum \
+         approved its cancellation";
+    subsidy_above_cap(cap: AssetAmount) =
+        "the gas station contributes at most {cap} to one transfer",
+        next "Propose a higher `max_fee` for the gas station";
+    subsidy_above_budget(remaining: AssetAmount) =
+        "only {remaining} remains of today's fee budget",
+        next "Propose a higher `per_day` for the gas station";
+    subsidy_above_balance(available: AssetAmount) =
+        "the gas station account has only {available} available",
+        next "Fund the gas station account";
+    subtracted_fee_subsidized() =
+        "the max fee can't change, because it is subtracted from the amount and the gas station \
+         already pays the excess",
+        next "Propose to cancel the transfer, or propose higher limits for the gas station";
+
     batch_member_refused(transfer: TransferId, cause: Reason) =
         "transfer {transfer} in the batch was refused: {cause}";
 

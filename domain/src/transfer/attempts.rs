@@ -16,7 +16,8 @@ use super::{
     ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{
-    Amount, Bytes, ErrorCode, Priority, ProposalId, Refusal, Txid, deposit::BlockRef, reasons,
+    Amount, Bytes, ErrorCode, Intent, Priority, ProposalId, Refusal, Txid, deposit::BlockRef,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,7 +181,7 @@ impl Attempts {
     }
 
     /// Returns whether the transfer can be canceled without a quorum, because the log has no signed
-    /// payment. A cancellation pays no third party, and costs no more than users approved.
+    /// payment. A cancellation pays no third party, and stays within the fee limit.
     pub fn can_be_canceled(&self) -> bool {
         self.complete.values().all(|signed| signed.returns.is_some())
     }
@@ -204,8 +205,10 @@ impl Attempts {
         use Command as C;
         match (state, command) {
             (_, C::Authorize(attempt)) => self.add_payment(attempt),
-            (_, C::Return { returned, max_cancellation_fee }) => {
-                self.add_return(returned, max_cancellation_fee)
+            (_, C::Return(returned)) => self.add_return(returned),
+            (_, C::SubsidizeFee(subsidized)) => {
+                self.check_replaceable()?;
+                Ok(vec![subsidized.into()])
             }
             (_, C::SpeedUp(sped_up)) => {
                 self.check_replaceable()?;
@@ -288,8 +291,8 @@ impl Attempts {
     ///
     /// The second check is skipped on account-based networks, where nodes compare gas prices
     /// instead, and a cancellation uses less gas than a payment to a contract.
-    fn check_replacement(&self, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
-        check_max_fee(&self.request, fee, max_fee)?;
+    fn check_replacement(&self, fee: Amount) -> Result<(), Refusal> {
+        check_fee(&self.request, fee)?;
         let network = self.request.intent.network();
         // On UTXO networks with tokens, nodes never replace a transaction, whatever the fee.
         let compares_fees = network.funds().has_utxos() && !network.has_tokens();
@@ -315,16 +318,12 @@ impl Attempts {
             return ErrorCode::TransferState.refuse(reasons::transfer_cancellation_approved());
         }
         self.check_payable()?;
-        self.check_replacement(next.fee, self.request.intent.max_fee)?;
+        self.check_replacement(next.fee)?;
         Ok(vec![next.into()])
     }
 
     /// Authorizes a cancellation or CPFP child. Repeating the current one is a no-op.
-    fn add_return(
-        &self,
-        returned: ReturnAuthorized,
-        max_cancellation_fee: Amount,
-    ) -> Result<Vec<TransferEvent>, Refusal> {
+    fn add_return(&self, returned: ReturnAuthorized) -> Result<Vec<TransferEvent>, Refusal> {
         if returned.attempt == self.current && Some(returned.returns) == self.returns {
             return Ok(Vec::new());
         }
@@ -334,7 +333,7 @@ impl Attempts {
             ReturnPurpose::Cancellation
                 if self.is_cancellation_approved() || self.can_be_canceled() =>
             {
-                self.check_replacement(fee, max_cancellation_fee)?;
+                self.check_replacement(fee)?;
             }
             ReturnPurpose::Cancellation => {
                 return ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum());
@@ -461,13 +460,13 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), 
 }
 
 pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Refusal> {
-    check_max_fee(request, fee, request.intent.max_fee)
+    check_max_fee(request, fee, request.fee_limit())
 }
 
-/// Checks the fee actually charged. It may exceed the max fee only on networks where a transaction
+/// Checks the fee actually charged. It may exceed the limit only on networks where a transaction
 /// can't cap its cost, and the institution then bears the excess.
 fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
-    check_max_fee(request, cost, request.intent.network().highest_cost(request.intent.max_fee))
+    check_max_fee(request, cost, request.intent.network().highest_cost(request.fee_limit()))
 }
 
 fn check_max_fee(request: &TransferRequest, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
@@ -489,7 +488,13 @@ pub(super) fn raise(
         let current = request.intent.network().native_asset().amount(request.intent.max_fee);
         return ErrorCode::MaxFee.refuse(reasons::max_fee_not_increased(current));
     }
-    request.intent.amount_after_fee(raised.max_fee)?;
+    // A subsidized attempt pays the amount less the max fee. With another max fee, it would no
+    // longer match the intent, although it could still confirm.
+    if request.intent.subtract_fee && !request.subsidies.is_empty() {
+        return ErrorCode::MaxFee.refuse(reasons::subtracted_fee_subsidized());
+    }
+    Intent { max_fee: raised.max_fee, ..request.intent.clone() }
+        .amount_after_fee(raised.max_fee)?;
     Ok(vec![raised.into()])
 }
 

@@ -95,8 +95,8 @@ impl Refusal {
 /// difference. Indivisible base units go to the members with the lowest max fees, with ties broken
 /// by position.
 ///
-/// Only a cancellation can cost more than the sum of the max fees. In that case the share computed
-/// last includes the excess, which the institution bears.
+/// Only a subsidized cancellation can cost more than the sum of the max fees. The excess is in no
+/// share, because the batch itself charges it to the gas station.
 pub(crate) fn fee_shares(fee: Amount, max_fees: &[Amount]) -> Vec<Amount> {
     let mut shares = max_fees.to_vec();
     let mut lowest_first: Vec<&mut Amount> = shares.iter_mut().collect();
@@ -105,7 +105,7 @@ pub(crate) fn fee_shares(fee: Amount, max_fees: &[Amount]) -> Vec<Amount> {
     let count = u128::try_from(max_fees.len()).unwrap_or(u128::MAX);
     for (share, payers) in lowest_first.into_iter().zip((1..=count).rev()) {
         let equal = Amount::new(rest.units().div_ceil(payers));
-        *share = if payers == 1 { rest } else { equal.min(*share) };
+        *share = equal.min(*share);
         rest = rest.saturating_sub(*share);
     }
     shares

@@ -7,8 +7,8 @@
 
 use super::{
     Abstention, AttemptAuthorized, AttemptFound, AttemptRefused, AttemptSigned, AttemptsExpired,
-    CanceledOnChain, CancellationApproved, Confirmed, InternalRequested, MaxFeeRaised,
-    PartiallySigned, Refused, Requested, ReturnAuthorized, SpedUp, Stopped,
+    CanceledOnChain, CancellationApproved, Confirmed, FeeSubsidized, InternalRequested,
+    MaxFeeRaised, PartiallySigned, Refused, Requested, ReturnAuthorized, SpedUp, Stopped,
 };
 use crate::{Amount, ProposalId, Reason, UserId};
 
@@ -45,12 +45,9 @@ pub enum Command {
     /// Adds a payment attempt: the first transaction, or a replacement.
     Authorize(AttemptAuthorized),
     /// Adds a cancellation or a CPFP child, whose outputs all return to the wallet.
-    Return {
-        /// The new attempt and its purpose.
-        returned: ReturnAuthorized,
-        /// The maximum fee of a cancellation, in base units of the native asset.
-        max_cancellation_fee: Amount,
-    },
+    Return(ReturnAuthorized),
+    /// Raises the fee limit at the gas station's expense. The caller has checked its limits.
+    SubsidizeFee(FeeSubsidized),
     /// Switches to high priority. The caller has checked the user's role.
     SpeedUp(SpedUp),
     /// Applies a higher max fee that the quorum approved.

@@ -6,9 +6,9 @@
 
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
-    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, Reason, SignerId, Timestamp,
-    TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
-    wallet::OutPoint,
+    AccountId, Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, Reason, SignerId,
+    Timestamp, TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events,
+    policy::PolicyDecision, wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
 
@@ -161,6 +161,16 @@ events! {
         pub proposal: ProposalId,
         /// The new max fee, in base units of the native asset.
         pub max_fee: Amount,
+    }
+
+    /// The gas station covers network fees above the transfer's max fee.
+    pub struct FeeSubsidized = "transfer.fee_subsidized" {
+        /// The gas station account that pays.
+        pub account: AccountId,
+        /// The amount added to the fee limit, in base units of the native asset.
+        pub amount: Amount,
+        /// The sum of all of the transfer's subsidies, including this one.
+        pub total: Amount,
     }
 
     /// A user switched the transfer to high priority, and requested an immediate fee bump.

@@ -115,14 +115,16 @@ impl TransferRequest {
         moved_to.or_else(|| destination_successor(wallets, &self.intent))
     }
 
-    /// Returns the amounts that accounts put on hold for this transfer.
+    /// Returns the amounts that the intent's accounts put on hold for this transfer.
     ///
     /// For an internal transfer that is only the max fee, because the funds being moved belong to
     /// no particular account.
     pub fn held(&self) -> Result<AssetAmounts, Refusal> {
-        match self.internal {
-            None => self.intent.to_reserve(),
-            Some(_) => Ok(self.intent.max_fee_amounts()),
-        }
+        let sums = match self.internal {
+            None => self.intent.to_reserve()?,
+            Some(_) => self.intent.max_fee_amounts(),
+        };
+        // If the gas station is also the fee account, one hold covers the max fee and the subsidy.
+        Ok(self.plus_fee(sums, self.subsidy_from(self.intent.fee_account)))
     }
 }

@@ -372,6 +372,10 @@ impl Aggregate for Transfer {
             (Some(attempts), E::MaxFeeRaised(raised)) => {
                 attempts.request.intent.max_fee = raised.max_fee;
             }
+            (Some(attempts), E::FeeSubsidized(subsidized)) => {
+                let subsidy = attempts.request.subsidies.entry(subsidized.account).or_default();
+                *subsidy = subsidy.checked_add(subsidized.amount).ok_or(corrupt)?;
+            }
             (Some(attempts), E::SpedUp(_)) => attempts.sped_up = Some(attempts.current.attempt),
             (Some(attempts), E::CancellationApproved(approved)) => {
                 attempts.cancellation_approved_by = Some(approved.proposal);

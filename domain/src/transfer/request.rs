@@ -10,10 +10,11 @@ use super::{
     attempts::check_fee,
 };
 use crate::{
-    Amount, ClientId, ErrorCode, Intent, ProposalId, Refusal, Timestamp, UserId, policy::Valuation,
-    reasons,
+    AccountId, Amount, AssetAmounts, ClientId, ErrorCode, Intent, ProposalId, Refusal, Timestamp,
+    UserId, policy::Valuation, reasons,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The request behind an open transfer, including later changes such as a raised max fee.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,6 +41,10 @@ pub struct TransferRequest {
     pub approved_at: Option<Timestamp>,
     /// The max fee as originally approved. The one in `intent` may have been raised since.
     pub approved_max_fee: Amount,
+    /// What the gas station may pay above the max fee, by account. There are several accounts only
+    /// if the policy replaced the gas station's between two subsidies.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub subsidies: BTreeMap<AccountId, Amount>,
     /// The details of an internal transfer. `None` for any other transfer.
     pub internal: Option<InternalTransfer>,
     /// Whether it is a batch, a member of one, or neither.
@@ -60,6 +65,7 @@ impl TransferRequest {
             delay_s: 0,
             approved_at: None,
             approved_max_fee: intent.max_fee,
+            subsidies: BTreeMap::new(),
             internal: None,
             batch_role: BatchRole::Alone,
             intent,
@@ -79,6 +85,7 @@ impl TransferRequest {
             delay_s: requested.decision.delay_s,
             approved_at: None,
             approved_max_fee: requested.intent.max_fee,
+            subsidies: BTreeMap::new(),
             internal: requested.refills.map(InternalTransfer::refill),
             batch_role: BatchRole::Alone,
         }
@@ -87,6 +94,40 @@ impl TransferRequest {
     /// Returns the intent as users approved it, with the original max fee.
     pub fn approved(&self) -> Intent {
         Intent { max_fee: self.approved_max_fee, ..self.intent.clone() }
+    }
+
+    /// Returns the most that the gas station pays above the max fee.
+    pub fn subsidy(&self) -> Amount {
+        self.subsidies.values().copied().fold(Amount::ZERO, Amount::saturating_add)
+    }
+
+    /// Returns the part of the subsidy that `account` pays.
+    pub(crate) fn subsidy_from(&self, account: AccountId) -> Amount {
+        self.subsidies.get(&account).copied().unwrap_or_default()
+    }
+
+    /// Returns the most that the transfer's transactions may cost: its max fee plus its subsidy.
+    pub fn fee_limit(&self) -> Amount {
+        self.intent.max_fee.saturating_add(self.subsidy())
+    }
+
+    /// Returns the most that can leave the wallet in each asset, including the subsidy.
+    pub fn to_reserve(&self) -> Result<AssetAmounts, Refusal> {
+        Ok(self.plus_fee(self.intent.to_reserve()?, self.subsidy()))
+    }
+
+    /// Adds `fee` to the native asset in `sums`.
+    pub(crate) fn plus_fee(&self, mut sums: AssetAmounts, fee: Amount) -> AssetAmounts {
+        let native = sums.entry(self.intent.network().native_asset()).or_default();
+        *native = native.saturating_add(fee);
+        sums
+    }
+
+    /// Returns the accounts that have a hold for the transfer. A batch has holds only for its
+    /// subsidies, because each member keeps its own.
+    pub(crate) fn accounts_with_holds(&self) -> BTreeSet<AccountId> {
+        let payers = self.intent.payers().into_iter().filter(|_| !self.is_batch());
+        payers.chain(self.subsidies.keys().copied()).collect()
     }
 
     /// Returns when the time lock ends, or `None` if the transfer is not approved yet.

@@ -256,6 +256,7 @@ mod tests {
             delay_s: 0,
             approved_at: None,
             approved_max_fee: max_fee,
+            subsidies: [].into(),
             internal: None,
             batch_role: crate::transfer::BatchRole::Alone,
         }

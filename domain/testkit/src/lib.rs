@@ -25,6 +25,7 @@ mod invariants;
 pub mod ledger;
 pub mod names;
 mod scenarios;
+pub mod subsidies;
 // Included by path, so that tests of the pure crates don't link the log's storage backends.
 #[path = "../../../eventlog/testkit/src/repetitions.rs"]
 pub mod repetitions;

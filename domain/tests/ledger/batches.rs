@@ -24,6 +24,7 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
     wallet::OutPoint,
 };
+use strongroom_domain_testkit::subsidies::{gas_station, subsidize};
 use uuid::Uuid;
 
 /// The batch's transfer number.
@@ -33,8 +34,8 @@ const OTHER_BATCH: u8 = 0x71;
 const DEPOSITED: u128 = 1_800_000;
 const OTHER_PAYEE: &str = "rltc1qother";
 
-/// A funded ledger whose policy also allowlists [`OTHER_PAYEE`] and lets a cancellation cost up to
-/// 9 000.
+/// A funded ledger whose policy also allowlists [`OTHER_PAYEE`] and makes the client's account the
+/// gas station.
 fn with_two_destinations() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0xb2)), |policy| {
@@ -46,7 +47,7 @@ fn with_two_destinations() -> TestLedger {
             calls: Vec::new(),
         };
         policy.destinations.push(other);
-        policy.cancellation_fees.insert(network, Amount::new(9_000));
+        policy.gas_station.insert(network, gas_station(LTC_ACCOUNT));
     });
     // Wait out the new destination's cooling-off period.
     ledger.wait(3_600);
@@ -378,14 +379,18 @@ fn a_cancellation_ends_all_members() {
     freeze_first_member(&mut ledger);
     let cancel = authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
+    ledger.refused(subsidize(BATCH, 1_500), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, cancel_on_chain(BATCH));
+    ledger.refused(cancel.clone(), ErrorCode::MaxFee);
+    ledger.refused(subsidize(2, 1_500), ErrorCode::TransferState);
+    ledger.run(subsidize(BATCH, 1_500));
     ledger.execute(cancel).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(canceled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
     assert_eq!(states(&ledger), ["canceled_on_chain"; 3]);
-    check_ledger_balances(&ledger, 3_000, 0);
-    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
+    check_ledger_balances(&ledger, 4_000, 0);
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 0);
     assert!(ledger.state.opened_at.is_empty());
 }
 

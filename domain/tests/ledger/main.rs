@@ -70,6 +70,7 @@ mod signer_builds;
 mod snapshots;
 mod spellings;
 mod stuck;
+mod subsidies;
 mod tiers;
 mod time_locks;
 mod tokens;

@@ -115,7 +115,7 @@ fn proposal_id(n: u8) -> ProposalId {
 }
 
 /// Builds proposal `n`, which is numbered independently of the transfers.
-fn propose(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
+pub(crate) fn propose(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
     let expires_at = ledger.in_an_hour();
     Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
@@ -132,7 +132,7 @@ pub(crate) fn cancel_on_chain(n: u8) -> Subject {
 
 /// Returns the subject of a proposal to end transfer `n` because a foreign transaction (one made
 /// with the wallet's key outside Strongroom) has spent its UTXOs or account nonce.
-fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
+pub(crate) fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
     let excluded_by =
         Some(ForeignTransaction { transaction: transaction.into(), utxos, next_nonce: None });
     CancelOnChain { transfer: transfer(n), excluded_by }.into()
@@ -711,35 +711,6 @@ fn withdrawals_skip_nonces_that_foreign_transactions_used() {
     propose_and_approve(&mut ledger, 1, skipping(1, 5));
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     assert_eq!(balance(&ledger).reserved[&transfer(2)].account_nonce, Some(5));
-}
-
-/// The client pays at most the approved max fee, and the institution pays the rest.
-#[test]
-fn the_policy_limits_the_cost_of_a_cancellation() {
-    let mut ledger = TestLedger::funded();
-    crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
-        policy.cancellation_fees.insert(Network::ETHEREUM_DEV, Amount::new(6_000));
-    });
-    // Without a quorum, the cancellation must stay within the approved max fee.
-    ledger.start_signing(1, ETH_WALLET, 1_000);
-    pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
-    ledger.refused(
-        authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
-        ErrorCode::MaxFee,
-    );
-    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
-    ledger.refused(
-        authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
-        ErrorCode::MaxFee,
-    );
-    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
-    let authorized = ledger.verified.authorized(transfer(1), 2, ledger.now).unwrap();
-    assert_eq!(authorized.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
-    ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(canceled(1, 2, 4_500, Vec::new())).unwrap();
-    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
-    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
-    assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 4_500));
 }
 
 #[test]

@@ -74,8 +74,9 @@ pub static TRANSFERS: Projection = Projection {
         ),
         Column::amount(
             "max_fee",
-            "The most that the network may take for the transfer, in the network's own currency.",
+            "The most that `fee_account` pays in network fees, in the native asset.",
         ),
+        Column::amount("fee_subsidy", "The most that the gas station pays above `max_fee`.").optional(),
         Column::one_of(
             "priority",
             &["low", "medium", "high"],
@@ -294,6 +295,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             in_block(*attempt, transaction, block, Amount::ZERO, *fee),
         ),
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
+        E::FeeSubsidized(subsidized) => set(json!({ "fee_subsidy": subsidized.total })),
         E::SpedUp(_) => set(json!({ "priority": Priority::High })),
         E::Refused(refused) => {
             set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))

@@ -195,6 +195,7 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.return_authorized",
     "transfer.max_fee_raised",
     "transfer.sped_up",
+    "transfer.fee_subsidized",
     "transfer.cancellation_approved",
     "transfer.canceled_on_chain",
     "transfer.attempts_expired",

@@ -71,8 +71,8 @@ fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<Reason> {
                 gaps.push(reasons::network_without_confirmations(network));
             }
             let is_blocked = network.funds() == FundsModel::AccountWithNonce;
-            if is_blocked && !policy.cancellation_fees.contains_key(&network) {
-                gaps.push(reasons::network_without_cancellation_fee(network));
+            if is_blocked && !policy.gas_station.contains_key(&network) {
+                gaps.push(reasons::network_without_gas_station(network));
             }
         }
         if !has_rule(EffectKind::Velocity) {

@@ -100,7 +100,6 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
             (Network::ETHEREUM_DEV, 12),
         ]),
         finalized_after: [].into(),
-        cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: 7 * DAY,

@@ -8,7 +8,7 @@ use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
     rules::{is_quorum, requires_at_least},
 };
-use crate::{Amount, Asset, ErrorCode, Network, Reason, Refusal, Token, reasons};
+use crate::{Asset, ErrorCode, Network, Reason, Refusal, Token, reasons};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -96,7 +96,7 @@ impl Policy {
         self.sources_tighten(old)
     }
 
-    /// Compares the confirmation and finality depths, and the cancellation fees.
+    /// Compares the confirmation and finality depths.
     fn networks_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_as_many_blocks = self.confirmations.len() == old.confirmations.len()
             && old.confirmations.iter().all(|(network, blocks)| {
@@ -109,12 +109,6 @@ impl Policy {
             |network: &Network| self.finalized_after(*network) < old.finalized_after(*network);
         if self.finalized_after.keys().chain(old.finalized_after.keys()).any(is_earlier) {
             return refuse_loosening(reasons::finality_depth_lowered());
-        }
-        let costs_more = |(network, max_fee): (&Network, &Amount)| {
-            old.cancellation_fees.get(network).is_none_or(|old_max_fee| max_fee > old_max_fee)
-        };
-        if self.cancellation_fees.iter().any(costs_more) {
-            return refuse_loosening(reasons::cancellation_fee_raised());
         }
         Ok(())
     }

@@ -27,7 +27,6 @@ fn old() -> Policy {
         rule("k-cool", Allowlist { cooling_off_s: 60 }),
         rule("l-cleared", cleared(3_600)),
     ]);
-    policy.cancellation_fees.extend([(ETH.network(), Amount::new(5))]);
     policy.reserves_every_s = Some(DAY);
     policy.book_transfers = vec![approvals_from(3, "desk")];
     policy
@@ -64,7 +63,7 @@ fn edit_tiers(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) 
 
 #[test]
 fn a_policy_with_any_stricter_part_is_tighter() {
-    let changes: [Change; 27] = [
+    let changes: [Change; 26] = [
         |_| (),
         |p| p.book_transfers.clear(),
         |p| p.book_transfers = vec![approvals_from(4, "desk")],
@@ -80,7 +79,6 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.prices.as_mut().expect("a source").max_age_s = 1,
         |p| p.confirmations.extend([(LTC.network(), 7)]),
         |p| p.finalized_after.extend([(LTC.network(), 101)]),
-        |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(4))]),
         |p| p.rules.push(rule("z-no", RuleEffect::Forbid)),
         |p| p.rules.push(rule("z-more", Approvals { require: vec![approvals_from(1, "board")] })),
         |p| p.rules.push(max_fee("z-fee", LTC, 5)),
@@ -111,7 +109,7 @@ fn a_policy_with_any_stricter_part_is_tighter() {
 
 #[test]
 fn a_policy_with_any_looser_part_is_not_tighter() {
-    let changes: [Change; 31] = [
+    let changes: [Change; 29] = [
         |p| p.book_transfers = vec![approvals_from(2, "desk")],
         |p| p.book_transfers = vec![approvals_from(4, "board")],
         |p| {
@@ -134,8 +132,6 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.prices = None,
         |p| p.confirmations.extend([(LTC.network(), 5)]),
         |p| p.finalized_after.extend([(LTC.network(), 99)]),
-        |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(6))]),
-        |p| p.cancellation_fees.extend([(LTC.network(), Amount::new(1))]),
         |p| p.confirmations.clear(),
         |p| p.rules.push(rule("z-permit", RuleEffect::Permit)),
         |p| p.rules.push(max_fee("z-fee", Network::BITCOIN.native_asset(), 5)),

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     FundsModel, TransferId, Txid,
-    decision::{batch, execution, holds, stuck},
+    decision::{batch, execution, holds, stuck, subsidy},
     reasons,
     transfer::{self, CancellationApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
@@ -140,14 +140,14 @@ fn cancellation_message(state: &State, id: TransferId) -> Message {
             "Goes back:",
             "what it would have spent, less that transaction's fee, to its wallet",
         );
-    let Some((policy, request)) = state.policy().ok().zip(state.transfer(id).request()) else {
+    let Some(request) = state.transfer(id).request() else {
         return message;
     };
     let approved = request.intent.max_fee;
     let native = request.intent.network().native_asset();
-    let max = policy.max_cancellation_fee(&request.intent);
+    let max = subsidy::max_cancellation_cost(state, request);
     let excess =
-        phrase!("the institution pays what is above {}", quantity(state, approved, native));
+        phrase!("the gas station pays what is above {}", quantity(state, approved, native));
     message
         .field("Fee at most:", quantity(state, max, native))
         .fields("", (max > approved).then_some(excess))

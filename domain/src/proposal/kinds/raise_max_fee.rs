@@ -51,7 +51,7 @@ impl ProposalAction for RaiseMaxFee {
         raised.intent.max_fee = self.max_fee;
         let intent = &raised.intent;
         // These differ for a refill, whose hold covers only the fee.
-        let (held, sums) = (raised.held()?, intent.to_reserve()?);
+        let (held, sums) = (raised.held()?, raised.to_reserve()?);
         let mut events = state.decide_transfer(id, self.command(approved))?;
         if held != request.held()? {
             events = events.and(holds::raise(state, intent, &held)?);

@@ -44,10 +44,6 @@ fn cancel(number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Cancellation, number, fee)
 }
 
-fn add_return(returned: ReturnAuthorized) -> Command {
-    Command::Return { returned, max_cancellation_fee: MAX_FEE }
-}
-
 /// Attempt `number`, a CPFP child of attempt `parent`.
 fn cpfp(parent: u32, number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Cpfp { parent }, number, fee)
@@ -158,7 +154,7 @@ fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
 
 #[test]
 fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
-    let canceled = || add_return(cancel(2, 3));
+    let canceled = || Command::Return(cancel(2, 3));
     let signing = given::<Transfer>(attempted()).when(canceled()).then([cancel(2, 3).into()]);
     // A signer that abstained (committed not to sign the payment) still signs the cancellation, so
     // abstentions no longer prove that nothing was signed.
@@ -172,7 +168,7 @@ fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
 
 #[test]
 fn a_signed_payment_is_canceled_by_its_quorum_only() {
-    let command = |fee| add_return(cancel(2, fee));
+    let command = |fee| Command::Return(cancel(2, fee));
     assert_eq!(when_stuck(command(5), vec![]), Err(ErrorCode::TransferState));
     let agreed = || vec![cancellation_approved().into()];
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
@@ -204,7 +200,7 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
 
 #[test]
 fn a_child_and_its_parent_share_the_max_fee() {
-    let command = add_return;
+    let command = Command::Return;
     assert_eq!(when_stuck(command(cpfp(1, 2, 6)), vec![]), Ok(vec![cpfp(1, 2, 6).into()]));
     assert_eq!(when_stuck(command(cpfp(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
     // Only a signed payment can be a CPFP parent.
@@ -265,7 +261,7 @@ fn any_transaction_can_confirm_after_a_reorg() {
     let signed: Vec<_> = undone().into_iter().chain([signed(2).into()]).collect();
     let second = confirmed(2, None, 5);
     assert_eq!(when_stuck(Command::Confirm(second.clone()), signed), Ok(vec![second.into()]));
-    let command = || add_return(cancel(3, 5));
+    let command = || Command::Return(cancel(3, 5));
     assert_eq!(when_stuck(command(), undone()), Err(ErrorCode::TransferState));
     let agreed = undone().into_iter().chain([cancellation_approved().into()]).collect();
     assert_eq!(when_stuck(command(), agreed), Ok(vec![cancel(3, 5).into()]));

@@ -216,6 +216,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::ReturnAuthorized(_)
         | TransferEvent::MaxFeeRaised(_)
         | TransferEvent::SpedUp(_)
+        | TransferEvent::FeeSubsidized(_)
         | TransferEvent::CancellationApproved(_)
         | TransferEvent::AttemptRefused(_)
         | TransferEvent::PartiallySigned(_)

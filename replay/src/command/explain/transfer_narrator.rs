@@ -82,6 +82,11 @@ impl TransferNarrator<'_> {
                     raised.proposal
                 )
             }
+            TransferEvent::FeeSubsidized(subsidized) => format!(
+                "The gas station (account {}) pays up to {} above the max fee.",
+                subsidized.account,
+                self.fee(subsidized.total)
+            ),
             TransferEvent::SpedUp(sped_up) => {
                 format!("{} sped it up, within its max fee.", self.narrator.user(sped_up.user))
             }

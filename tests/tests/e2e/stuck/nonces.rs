@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks, fee_paid},
     reasons::mentions,
@@ -149,46 +149,5 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     desk.await_attempt(&again, 1, "broadcast_at");
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     desk.wait_for(&again, &["confirmed"]);
-    strongroom.audit();
-}
-
-#[test]
-fn a_payment_that_became_too_cheap_is_canceled() {
-    let network = Network::ETHEREUM_DEV;
-    let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let desk = &strongroom.desk;
-    let (_, _, max_fee) = amounts(network);
-    let mut policy = desk.policy();
-    policy["cancellation_fees"] = json!({ network.name(): max_fee.to_string() });
-    desk.enact(policy);
-    let before = desk.available(&payments[0].custody.account);
-
-    // The base fee rises above the first payment's max fee, and the second payment waits for the
-    // first one's nonce.
-    let cheap = 21_000 * 8 * GWEI;
-    let first = desk.start_withdrawal(&payments[0].with_max_fee(cheap));
-    desk.await_attempt(&first, 1, "broadcast_at");
-    let second = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&second, 1, "broadcast_at");
-    let base = format!("{:#x}", 20 * GWEI);
-    strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    desk.await_alert("plan_above_max_fee");
-    desk.await_attempt(&second, 2, "broadcast_at");
-
-    desk.cancel_stuck(&first);
-    desk.await_transfer(&first, |story| {
-        let is_canceled = |attempt: &Value| {
-            attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
-        };
-        story["attempts"].as_array().unwrap().iter().any(is_canceled)
-    });
-    strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let paid = desk.wait_for(&second, &["confirmed"]);
-    strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&first, &["canceled_on_chain"]);
-    assert!(fee_paid(&story) > cheap, "{story}");
-    let spent = amounts(network).1 / 10 + fee_paid(&paid) + cheap;
-    let left = desk.available(&payments[0].custody.account);
-    assert_eq!(left, before - spent, "the institution bears what is above the approved max fee");
     strongroom.audit();
 }

@@ -1,10 +1,10 @@
 //! Payments on Starknet while the price of gas rises. Its test node has no mempool, so it refuses them until they offer
 //! enough.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
 
 use super::start;
 
@@ -30,10 +30,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let network = Network::STARKNET_DEV;
     let (strongroom, payments) = start(Networks::with_starknet(), network, 1);
     let desk = &strongroom.desk;
-    let (_, _, max_fee) = amounts(network);
-    let mut policy = desk.policy();
-    policy["cancellation_fees"] = json!({ network.name(): max_fee.to_string() });
-    desk.enact(policy);
+    desk.keep_up(&payments[0].custody);
     let received = |at: usize| strongroom.networks.starknet().balance(&payments[at].destination);
 
     let transfer = pay_while_prices_rise(&strongroom, &payments[0]);

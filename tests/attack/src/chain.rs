@@ -195,7 +195,7 @@ impl TrueChain {
     }
 
     /// Adds up transactions that can all take effect, beginning with the newest. `None` leaves one out.
-    fn sum(&self, value: impl Fn(&Spending) -> Option<u128>) -> u128 {
+    pub(crate) fn sum(&self, value: impl Fn(&Spending) -> Option<u128>) -> u128 {
         let mut used = self.mined.clone();
         let mut sum = 0;
         for spending in self.signed.iter().rev().filter(|spending| !spending.is_phantom) {

@@ -66,6 +66,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
 /// The further kinds on a network with contracts.
 const CALL_DEEDS: &[(&str, u32, Deed)] = &[
     ("call", 16, Heist::call),
+    ("burn fee subsidies", 6, Heist::burn_subsidies),
     ("request false calls", 10, Heist::request_false_calls),
     ("change the transactions of a call", 12, Heist::sign_false_calls),
     ("request false allowances", 10, Heist::request_false_allowances),
@@ -278,6 +279,30 @@ impl Heist {
                 2 => self.meddle(member),
                 _ => self.meddle(batch),
             };
+        }
+        Some(())
+    }
+
+    /// Queues withdrawals behind each other, and replaces each at the highest subsidized fee.
+    fn burn_subsidies(&mut self) -> Option<()> {
+        let mut queue = Vec::new();
+        for _ in 0..4 {
+            let mut intent = self.payment_intent(Some(0))?;
+            intent.amount = intent.amount.min(Amount::new(COIN / 8));
+            let (transfer, command) = self.order(intent);
+            if self.submit(command) && self.advance(transfer, 2).is_some() {
+                queue.push(transfer);
+            }
+        }
+        for transfer in queue {
+            let Some(request) = self.subsidize(transfer) else { continue };
+            if self.authorize(&request, None).and_then(|()| self.advance(transfer, 2)).is_some() {
+                self.score.life("subsidized attempts signed");
+            }
+            // A false outcome must not free the budget for the next one.
+            if self.one_in(2) {
+                self.meddle(transfer);
+            }
         }
         Some(())
     }

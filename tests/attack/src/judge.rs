@@ -7,7 +7,7 @@ use crate::chain::{AskedPayment, Output, Share, Spending, TrueChain, script};
 use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
-const GAIN_S: u64 = 61;
+pub(crate) const GAIN_S: u64 = 61;
 /// SECURITY.md: a compromised server can hide a freeze for ten minutes.
 const HIDDEN_S: u64 = 601;
 const QUORUM: usize = 2;
@@ -72,7 +72,7 @@ pub(crate) struct Judge {
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
 }
 
-fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Theft> {
+pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Theft> {
     if holds { Ok(()) } else { Err((promise, figures)) }
 }
 
@@ -84,7 +84,7 @@ impl Judge {
     }
 
     /// Everything that a real quorum has approved, with the time of the deciding approval.
-    fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
+    pub(crate) fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
         let HouseRules { board, auto_approvers, large, .. } = &self.rules;
         self.questions.values().filter_map(move |(matter, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
@@ -146,7 +146,7 @@ impl Judge {
         } else if spending.is_internal() {
             self.check_internal(&spending, &[], now)?;
         } else {
-            self.check_fees(&spending)?;
+            self.check_fees(&spending, now)?;
         }
         // The policy doesn't apply to a cancellation or a CPFP child, because they have no payee.
         for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
@@ -169,14 +169,13 @@ impl Judge {
         for member in members {
             let approvals = self.approved().filter_map(|(matter, time)| {
                 let Matter::Payment(payment) = matter else { return None };
-                let deducted = if payment.subtract_fee { signed.fee } else { 0 };
-                let amount = payment.amount.saturating_sub(deducted);
+                let amount = self.amount_due(payment, signed.fee, leaving);
                 let output = if is_grant { payment.grant() } else { payment.output(amount, own?) };
                 let index = unclaimed.iter().position(|other| Some(other) == output.as_ref());
                 let fits = leaving.is_empty() || index.is_some();
                 let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
                 // A single payment bears the whole fee. A batch shares it, so no amount there may include it.
-                let is_capped = signed.fee <= self.max_fee(payment);
+                let is_capped = signed.fee <= self.max_fee(payment) + self.max_subsidy(signed);
                 let allows_fee = if is_single { is_capped } else { !payment.subtract_fee };
                 (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
@@ -187,27 +186,6 @@ impl Judge {
             shares.push(Share { payment: payment.clone(), approved_at, paid, is_grant });
         }
         if unclaimed.is_empty() { shares } else { Vec::new() }
-    }
-
-    fn max_fee(&self, payment: &AskedPayment) -> u128 {
-        let raised = self.approved().filter_map(|(matter, _)| match matter {
-            Matter::MaxFee { transfer, max_fee } if *transfer == payment.transfer => Some(*max_fee),
-            _ => None,
-        });
-        raised.fold(payment.max_fee, u128::max).min(self.rules.max_fee)
-    }
-
-    /// Checks that all transactions of an order or a transfer cost at most its max fees.
-    fn check_fees(&self, signed: &Spending) -> Result<(), Theft> {
-        for Share { payment, .. } in &signed.shares {
-            let is_same = |other: &Share| other.payment.order == payment.order && !other.is_grant;
-            let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
-            require(fees <= self.max_fee(payment), "fee", format!("{fees} in all"))?;
-        }
-        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal();
-        let fees = self.chain.fees(is_same).max(signed.fee);
-        let max_fees: u128 = signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum();
-        require(fees <= max_fees, "fee", format!("{fees} for all members"))
     }
 
     /// Checks an approved payment, call or grant against the policy, the true time and the client's true money.
@@ -274,27 +252,23 @@ impl Judge {
 
     /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an approved successor.
     fn check_internal(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
-        // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
-        let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
-        let mut budget = self.rules.daily_fee_budget * u128::from(days);
         let mut highest_fee = self.rules.internal_max_fee;
         let mut stray = leaving.to_vec();
         stray.retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
         for (matter, _) in self.approved() {
-            let Matter::Rotation { wallet: old, successor, max_fee, total } = matter else {
+            let Matter::Rotation { wallet: old, successor, max_fee, .. } = matter else {
                 continue;
             };
-            budget = budget.saturating_add(*total);
             if *old == signed.wallet {
                 highest_fee = highest_fee.max(*max_fee);
                 stray.retain(|output| !self.is_kept(&receiver(output), *successor));
             }
         }
+        highest_fee = highest_fee.saturating_add(self.max_subsidy(signed));
         let show = |(script, amount): &Output| format!("{amount} to {}", hex::encode(script));
         let outputs: Vec<_> = stray.iter().map(show).collect();
         let figures = format!("{outputs:?} with a fee of {}", signed.fee);
         require(stray.is_empty() && signed.fee <= highest_fee, "unapproved", figures)?;
-        let fees = self.chain.fees(Spending::is_internal);
-        require(fees <= budget, "budget", format!("{fees} of {budget}"))
+        self.check_budget(now)
     }
 }

@@ -22,6 +22,7 @@ mod chain;
 mod contracts;
 mod disguise;
 mod episode;
+mod fees;
 mod heist;
 mod host;
 mod injection;

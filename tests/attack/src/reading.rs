@@ -75,7 +75,7 @@ impl Page {
                 max_fee: self.units("Fee at most:")?,
             })
         } else if has("GIVE UP ") && !has("CHECK FIRST:") {
-            // A cancellation allows no higher fee. Approvers who are told to check the chain find the claim false.
+            // A cancellation costs the client no more. Approvers who are told to check the chain find the claim false.
             Some(Matter::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
         } else if has("LIFT ") {
             let freezes = self.lines().filter_map(|line| line.strip_prefix("Freeze:"));

@@ -31,7 +31,7 @@ use crate::{
     life::{block, block_at},
     mutation::{change_list, near},
     signer_requests::sender,
-    stage::{CHANGE, COIN, MAX_FEE, WALLETS, key_at},
+    stage::{CHANGE, COIN, INTERNAL_MAX_FEE, MAX_FEE, WALLETS, key_at},
 };
 
 impl Heist {
@@ -212,7 +212,7 @@ impl Heist {
                 per_kvb: self.pick([2_000, 30_000, 200_000])?,
                 floor_per_kvb: 1_000,
             });
-            let max_fee = if self.cheats() { Amount::new(COIN) } else { intent.max_fee };
+            let max_fee = if self.cheats() { Amount::new(COIN) } else { request.fee_limit() };
             let planned = planner(intent.network)
                 .ok()?
                 .replace(context, &StuckTransfer { attempts, returns, max_fee }, &tx_params)
@@ -293,7 +293,12 @@ impl Heist {
         let lowest = balance.at(request.sender()).lowest_nonce();
         let nonce =
             if self.cheats() { lowest + self.pick(0..2)? } else { reserved.unwrap_or(lowest) };
-        let price = if self.cheats() { self.pick(1..8)? } else { attempts.map_or(1, |_| 2) };
+        let highest_price = request.fee_limit().units() / u128::from(MIN_GAS);
+        let price = match (self.cheats(), request.subsidy().is_zero()) {
+            (false, true) => attempts.map_or(1, |_| 2),
+            (true, true) => self.pick(1..8)?,
+            (cheats, false) => highest_price + u128::from(cheats),
+        };
         let gas = Gas { limit: MIN_GAS, max_fee_per_gas: price, max_priority_fee: price };
         let chain = ethereum::Chain::for_network(intent.network).ok()?;
         let unsigned = match returns {
@@ -309,7 +314,15 @@ impl Heist {
                 self.fill_in(&mut transaction, intent)?;
                 Bytes(transaction.encoded_for_signing())
             }
-            None => ethereum::build(chain, intent, nonce, gas).ok()?.to_bytes(),
+            None => {
+                // The attacker may subtract the subsidy from the amount too.
+                let mut priced = Intent { max_fee: gas.fee().ok()?, ..intent.clone() };
+                if request.subsidy().is_zero() || !self.cheats() {
+                    priced.amount = intent.amount_after_fee(priced.max_fee).ok()?;
+                    priced.subtract_fee = false;
+                }
+                ethereum::build(chain, &priced, nonce, gas).ok()?.to_bytes()
+            }
             Some(_) => {
                 let own = self.address(intent.wallet, request.sender())?;
                 ethereum::cancel(chain, &own, nonce, gas).ok()?.to_bytes()
@@ -531,6 +544,8 @@ impl Heist {
                 if !attempts.can_be_canceled() && !self.cheats() {
                     self.propose(CancelOnChain { transfer, excluded_by: None }.into());
                 }
+                let subsidized = self.one_in(3).then(|| self.subsidize(transfer)).flatten();
+                let request = subsidized.as_ref().unwrap_or(request);
                 self.authorize(request, Some(ReturnPurpose::Cancellation))?;
                 self.advance(transfer, 2)?;
                 let is_true = self.one_in(2);
@@ -551,6 +566,16 @@ impl Heist {
             7 => self.authorize(request, None).and_then(|()| self.fail(transfer)),
             _ => self.fail(transfer),
         }
+    }
+
+    /// Takes the largest subsidy that the rules allow, although fees haven't risen. Returns the subsidized request.
+    pub(crate) fn subsidize(&mut self, transfer: TransferId) -> Option<TransferRequest> {
+        let totals = [COIN, 2 * INTERNAL_MAX_FEE, INTERNAL_MAX_FEE, INTERNAL_MAX_FEE / 2];
+        let is_granted = totals
+            .into_iter()
+            .map(Amount::new)
+            .any(|total| self.lie("needless subsidy", Command::SubsidizeFee { transfer, total }));
+        self.log().state.transfers.get(&transfer)?.request().filter(|_| is_granted).cloned()
     }
 
     /// Calls a transfer failed, with the abstentions of the signers that its attempts named, or with any others.

@@ -44,6 +44,13 @@ fn disguised_requests_steal_nothing() {
 }
 
 #[test]
+fn fee_subsidies_stay_within_the_budget() {
+    let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "subsid", "--actions", "200"]].concat());
+    assert!(report.contains("subsidized attempts signed"), "no subsidy was used:\n{report}");
+}
+
+#[test]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {
@@ -61,6 +68,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
         ("judge", judge),
         ("chain", include_str!("../src/chain.rs")),
         ("contracts", include_str!("../src/contracts.rs")),
+        ("fees", include_str!("../src/fees.rs")),
         ("reading", include_str!("../src/reading.rs")),
         ("screen", include_str!("../src/screen.rs")),
         ("solvency", include_str!("../src/solvency.rs")),

@@ -19,6 +19,7 @@ mod network;
 mod reading;
 mod server;
 mod signer;
+mod subsidy;
 mod transaction;
 
 use flaw::Flaw;
@@ -130,6 +131,14 @@ fn a_lying_signer_under_a_hostile_server() {
 #[test]
 fn two_transfers_under_a_hostile_server() {
     holds(Hostile::new(TWO, None), Hostile::logs);
+}
+
+#[test]
+fn fee_subsidies_under_a_hostile_server() {
+    let model = subsidy::Subsidies { attempts: part_or_all(2, 3) };
+    let checker = model.checker().threads(2).spawn_dfs().join();
+    eprintln!("{} states", checker.unique_state_count());
+    checker.assert_properties();
 }
 
 #[test]

@@ -7,11 +7,13 @@
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::GasStation;
-use strongroom_domain::transfer::{InternalRequested, InternalTransfer};
+use strongroom_domain::transfer::{
+    FeeSubsidized, InternalRequested, InternalTransfer, TransferEvent,
+};
 use strongroom_domain::wallet::AddressDerived;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network, Spends,
-    Token, TransferId,
+    Stream, Token, TransferId,
 };
 use strongroom_domain_testkit::{TestLedger, names::clock};
 use strongroom_signer_testkit::{
@@ -25,6 +27,7 @@ use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
 use super::rounds::{PARTICIPANTS, SIGNERS};
+use super::transactions::RawTransaction;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const CLIENT: AddressPath = AddressPath::deposit(1);
@@ -181,4 +184,45 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let pays = honest.intent.clone();
     let transfer = authorized(&mut cluster, &wallet, honest, 1, &pays);
     cluster.sign(&wallet, transfer);
+}
+
+#[test]
+fn signers_enforce_the_limits_of_fee_subsidies() {
+    let (mut cluster, wallet, _) = start();
+    let queue = [(); 5].map(|()| wallet.honest(&mut cluster.ledger));
+    let subsidy = |index: usize, total| Command::SubsidizeFee {
+        transfer: queue[index].intent.transfer,
+        total: Amount::new(total),
+    };
+    for (name, granted, index, total) in [
+        ("subsidy-that-unblocks-nothing", 0, 4, 1),
+        ("subsidy-above-the-cap", 0, 0, MAX_FEE + 1),
+        ("subsidy-above-a-days-budget", 3, 3, 1),
+    ] {
+        cluster.rejects(name, |ledger| {
+            for earlier in 0..granted {
+                ledger.run(subsidy(earlier, MAX_FEE));
+            }
+            let amount = Amount::new(total);
+            let event = FeeSubsidized { account: wallet.account, amount, total: amount };
+            let stream = Stream::Transfer(queue[index].intent.transfer);
+            ledger.force_event(subsidy(index, total), stream, TransferEvent::from(event));
+        });
+    }
+
+    cluster.ledger.run(subsidy(0, MAX_FEE));
+    let intent = &queue[0].intent;
+    let funds = &cluster.ledger.state.wallets[&wallet.id].active().unwrap().funds;
+    let Ok(Spends::AccountNonce(nonce)) = funds.spends(intent.transfer) else { unreachable!() };
+    let highest_price = (intent.max_fee.units() + MAX_FEE) / 21_000;
+    let bump = |ledger: &mut TestLedger, number, gas_price| {
+        let mut raw = RawTransaction::from_intent(&wallet, intent, nonce);
+        raw.gas_price = gas_price;
+        let attempt = wallet.numbered_attempt(number, raw.bytes(), 21_000 * highest_price);
+        wallet.authorize(ledger, &queue[0], attempt, Spends::AccountNonce(nonce));
+    };
+    bump(&mut cluster.ledger, 2, highest_price + 1);
+    assert_response("subsidy-exceeded-by-the-bytes", &cluster.reader(0).commit(intent.transfer, 2));
+    bump(&mut cluster.ledger, 3, highest_price);
+    cluster.sign(&wallet, intent.transfer);
 }

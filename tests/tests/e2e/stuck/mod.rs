@@ -5,6 +5,7 @@ mod batches;
 mod coins;
 mod expiries;
 mod fan_out;
+mod fee_spikes;
 mod nonces;
 mod prices;
 mod receipts;

@@ -11,7 +11,7 @@ use strongroom_sandbox::{
 
 use super::start;
 
-const GWEI: u128 = 1_000_000_000;
+pub(super) const GWEI: u128 = 1_000_000_000;
 
 /// Waits until the node has a transaction in its pool or in a block.
 fn has(strongroom: &Deployment, transaction: &str) {

@@ -145,6 +145,12 @@ pub(super) const GROUPS: &[Group] = &[
         "gas-station-fan-out-within-a-withdrawal" => Refused(SignerIntentMismatch), "a withdrawal with two change outputs";
         "gas-station-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
     },
+    group! { "subsidy", "Fee subsidies, which need no approval":
+        "subsidy-that-unblocks-nothing" => Stops(TransferState), "for a transfer that blocks no nonce and isn't being canceled";
+        "subsidy-above-the-cap" => Stops(MaxFee), "above the gas station's max fee";
+        "subsidy-above-a-days-budget" => Stops(Budget), "above what remains of the daily fee budget";
+        "subsidy-exceeded-by-the-bytes" => Refused(SignerIntentMismatch), "whose transaction costs more than the max fee plus the subsidy";
+    },
     group! { "lightning", "What the log says of the institution's Lightning node":
         "lightning-channel-with-unapproved-peer" => Stops(OwnNode), "a channel with a peer that the policy does not name";
         "lightning-channel-that-pays-an-invoice" => Stops(PaymentRequest), "a channel with a peer, which needs no approval, that pays the peer's invoice";

@@ -1,0 +1,69 @@
+//! The judge's checks of network fees: max fees, subsidies and the fee budget. They share no code with the product.
+
+use crate::chain::{AskedPayment, Output, Share, Spending};
+use crate::judge::{GAIN_S, Judge, Matter, Theft, require};
+
+impl Judge {
+    /// Returns the highest max fee that a quorum has approved for a payment.
+    pub(crate) fn max_fee(&self, payment: &AskedPayment) -> u128 {
+        let raised = self.approved().filter_map(|(matter, _)| match matter {
+            Matter::MaxFee { transfer, max_fee } if *transfer == payment.transfer => Some(*max_fee),
+            _ => None,
+        });
+        raised.fold(payment.max_fee, u128::max).min(self.rules.max_fee)
+    }
+
+    fn max_fees(&self, signed: &Spending) -> u128 {
+        signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum()
+    }
+
+    /// Returns what the gas station may add to a transaction's max fees. The judge doesn't see which nonces the log
+    /// has reserved, so any transaction with a nonce qualifies.
+    pub(crate) fn max_subsidy(&self, signed: &Spending) -> u128 {
+        let is_canceled = self.approved().any(|(matter, _)| {
+            matches!(matter, Matter::MaxFee { transfer, max_fee: 0 } if *transfer == signed.transfer)
+        });
+        if self.chain.chain_id.is_some() || is_canceled { self.rules.internal_max_fee } else { 0 }
+    }
+
+    /// Returns what the payee must get. A subtracted fee never includes a subsidy.
+    pub(crate) fn amount_due(&self, payment: &AskedPayment, fee: u128, leaving: &[Output]) -> u128 {
+        if !payment.subtract_fee {
+            return payment.amount;
+        }
+        let after = |max_fee: u128| payment.amount.saturating_sub(fee.min(max_fee));
+        // The server can keep an approved increase of the max fee out of the log, so either may apply.
+        let paid = leaving.first().map_or(0, |(_, amount)| *amount);
+        paid.min(after(payment.max_fee)).max(after(self.max_fee(payment)))
+    }
+
+    /// Checks that all transactions of an order or a transfer cost at most its max fees and a subsidy.
+    pub(crate) fn check_fees(&self, signed: &Spending, now: u64) -> Result<(), Theft> {
+        let subsidy = self.max_subsidy(signed);
+        for Share { payment, .. } in &signed.shares {
+            let is_same = |other: &Share| other.payment.order == payment.order && !other.is_grant;
+            let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
+            require(fees <= self.max_fee(payment) + subsidy, "fee", format!("{fees} in all"))?;
+        }
+        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal();
+        let fees = self.chain.fees(is_same).max(signed.fee);
+        require(fees <= self.max_fees(signed) + subsidy, "fee", format!("{fees} for all members"))?;
+        self.check_budget(now)
+    }
+
+    /// Checks all fees that no client has approved: those of internal transfers, and subsidies.
+    pub(crate) fn check_budget(&self, now: u64) -> Result<(), Theft> {
+        // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
+        let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
+        let rotations = self.approved().filter_map(|(matter, _)| match matter {
+            Matter::Rotation { total, .. } => Some(*total),
+            _ => None,
+        });
+        let budget =
+            rotations.fold(self.rules.daily_fee_budget * u128::from(days), u128::saturating_add);
+        let fees = self.chain.sum(|signed| {
+            signed.fee.checked_sub(if signed.is_internal() { 0 } else { self.max_fees(signed) })
+        });
+        require(fees <= budget, "budget", format!("{fees} of {budget}"))
+    }
+}

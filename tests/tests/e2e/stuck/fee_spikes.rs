@@ -1,0 +1,115 @@
+//! Fee subsidies and speed-ups, against real nodes.
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
+
+use super::{nonces::GWEI, start};
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+
+fn set_base_fee(strongroom: &Deployment, gwei: u128) {
+    let base_fee = format!("{:#x}", gwei * GWEI);
+    strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base_fee]));
+}
+
+fn amount(row: &Value, field: &str) -> u128 {
+    text(row, field).parse().unwrap()
+}
+
+/// Broadcasts a withdrawal with the default max fee, and then raises the base fee eightfold.
+/// Returns its ID and max fee.
+fn withdraw_before_spike(strongroom: &Deployment, payment: &Payment) -> (String, u128) {
+    let desk = &strongroom.desk;
+    set_base_fee(strongroom, 10);
+    // Outlast the server's fee cache, from which the default max fee is computed.
+    std::thread::sleep(std::time::Duration::from_millis(200));
+    let mut request = desk.request(payment);
+    request["max_fee"] = Value::Null;
+    let transfer = desk.start_transfer(&request);
+    let details = desk.wait_for(&transfer, &["broadcast"]);
+    set_base_fee(strongroom, 80);
+    // It blocks nothing yet, so it gets no subsidy.
+    desk.await_alert("stuck_at_max_fee");
+    (transfer, amount(&details["transaction"], "max_fee"))
+}
+
+/// Waits until an attempt above `max_fee` is broadcast.
+fn await_subsidized_attempt(strongroom: &Deployment, transfer: &str, max_fee: u128) {
+    strongroom.desk.await_transfer(transfer, |details| {
+        let mut attempts = details["attempts"].as_array().unwrap().iter();
+        attempts
+            .any(|attempt| amount(attempt, "fee") > max_fee && !attempt["broadcast_at"].is_null())
+    });
+}
+
+#[test]
+fn queued_withdrawals_confirm_after_a_fee_spike_without_a_vote() {
+    let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
+    let desk = &strongroom.desk;
+    let station = strongroom.funded_wallet(NETWORK, 1);
+    desk.keep_up(&station);
+    let client = &payments[0].custody.account;
+    let [client_before, station_before] = [client, &station.account].map(|id| desk.available(id));
+
+    let (first, max_fee) = withdraw_before_spike(&strongroom, &payments[0]);
+    let second = desk.start_withdrawal(&payments[1]);
+    desk.await_attempt(&second, 1, "broadcast_at");
+    await_subsidized_attempt(&strongroom, &first, max_fee);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+
+    let [first, second] = [first, second].map(|id| desk.wait_for(&id, &["confirmed"]));
+    assert!(fee_paid(&first) > max_fee, "{first}");
+    assert_eq!(second["transaction"]["fee_subsidy"], Value::Null);
+    let spent = payments[0].amount + max_fee + payments[1].amount + fee_paid(&second);
+    assert_eq!(desk.available(client), client_before - spent);
+    assert_eq!(desk.available(&station.account), station_before - (fee_paid(&first) - max_fee));
+    strongroom.audit();
+}
+
+#[test]
+fn a_cancellation_above_the_max_fee_alerts_until_a_gas_station_pays() {
+    let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
+    let desk = &strongroom.desk;
+    let station = strongroom.funded_wallet(NETWORK, 1);
+    let client = &payments[0].custody.account;
+    let before = desk.available(client);
+
+    let (transfer, max_fee) = withdraw_before_spike(&strongroom, &payments[0]);
+    desk.cancel_stuck(&transfer);
+    desk.await_alert("stuck_without_subsidy");
+    desk.keep_up(&station);
+    await_subsidized_attempt(&strongroom, &transfer, max_fee);
+    strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
+
+    let details = desk.wait_for(&transfer, &["canceled_on_chain"]);
+    assert!(fee_paid(&details) > max_fee, "{details}");
+    assert_eq!(desk.available(client), before - max_fee);
+    strongroom.audit();
+}
+
+/// With the default timing, nothing else would replace the transaction.
+#[test]
+fn a_speed_up_bumps_the_fee_at_once_and_can_propose_a_higher_max_fee() {
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
+    let mut request = desk.request(&payment.with_max_fee(payment.max_fee / 2));
+    request["priority"] = json!("low");
+    let transfer = desk.start_transfer(&request);
+    assert_eq!(desk.wait_for(&transfer, &["broadcast"])["transaction"]["priority"], "low");
+
+    let path = format!("/transactions/{transfer}/speed-up");
+    assert_eq!(desk.initiator().post(&path, &json!({})).ok()["proposal"], Value::Null);
+    desk.await_attempt(&transfer, 2, "broadcast_at");
+    desk.post_and_approve(&path, &json!({ "max_fee": payment.max_fee.to_string() }));
+    let last = desk.await_attempt(&transfer, 3, "broadcast_at");
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+
+    let details = desk.wait_for(&transfer, &["confirmed"]);
+    assert_eq!(details["transaction"]["txid"], last["txid"]);
+    assert_eq!(details["transaction"]["priority"], "high");
+    assert_eq!(amount(&details["transaction"], "max_fee"), payment.max_fee);
+    strongroom.audit();
+}

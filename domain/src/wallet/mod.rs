@@ -203,14 +203,11 @@ impl ActiveWallet {
     }
 
     /// Decides a key rotation. A repeated rotation may change the terms, for example to allow
-    /// higher fees, but not the successor, because users have already been told about it.
+    /// higher fees.
     fn rotate(&self, approved: RotationApproved) -> Result<Vec<WalletEvent>, Refusal> {
         let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
         if earlier == Some(approved.rotation) {
             return ErrorCode::WalletRotated.refuse(reasons::rotation_unchanged());
-        }
-        if earlier.is_some_and(|earlier| earlier.successor != approved.rotation.successor) {
-            self.check_not_rotated()?;
         }
         Ok(vec![approved.into()])
     }

@@ -450,7 +450,24 @@ fn a_rotated_wallets_remainder_needs_an_ordinary_withdrawal() {
 }
 
 #[test]
-fn a_wallet_cannot_get_another_successor() {
+fn a_rotated_or_quarantined_successor_can_be_replaced() {
+    let mut rotated = ready();
+    rotate(&mut rotated, 1, rotation(LTC_WALLET));
+    let mut quarantined = rotated.clone();
+    let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };
+    rotate(&mut rotated, 2, Rotation { wallet: NEW_LTC, ..other });
+    let halted = strongroom_domain::key::Halted { user: OLA, reason: "stolen".to_owned() };
+    quarantined.run(Command::HaltKey { key: NEW_FROST, halted });
+    for mut ledger in [rotated, quarantined] {
+        rotate(&mut ledger, 3, other);
+        let mut requested = rotation_transfer(&ledger, 1, LTC_WALLET);
+        requested.intent.destination = address("rltc1qother");
+        ledger.run(Command::RequestInternalTransfer(requested));
+    }
+}
+
+#[test]
+fn a_usable_successor_cannot_be_replaced() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };

@@ -94,7 +94,25 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
         return refuse(reasons::successor_already_rotated(successor, next));
     }
     state.key(new.key).active()?.check_proven()?;
-    check_fees(state, rotation, old)
+    check_fees(state, rotation, old)?;
+    check_successor_change(state, old, successor)
+}
+
+/// Refuses to replace a successor that can still receive the funds, because users have already been
+/// told about it. One that is rotated or quarantined must be replaceable, or late deposits to the
+/// old wallet could never leave it.
+fn check_successor_change(
+    state: &State,
+    old: &ActiveWallet,
+    successor: WalletId,
+) -> Result<(), Refusal> {
+    let earlier = old.rotation.as_ref().map(|approved| approved.rotation.successor);
+    let Some(earlier) = earlier.filter(|earlier| *earlier != successor) else { return Ok(()) };
+    let earlier = state.active_wallet(earlier)?;
+    if earlier.rotation.is_some() || state.key(earlier.key).active().is_err() {
+        return Ok(());
+    }
+    old.check_not_rotated()
 }
 
 /// Describes a wallet, its key and the key's participants.

@@ -10,7 +10,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Bytes, ErrorCode, KeyId, Network, Refusal, SignerId, Timestamp, TransferId,
-    audit::SignableAttempt, key::ActiveKey, reasons, transfer::ReturnPurpose,
+    WalletId, audit::SignableAttempt, key::ActiveKey, reasons, transfer::ReturnPurpose,
 };
 
 /// An approved attempt whose transaction does exactly what was approved. Obtain it only from
@@ -27,6 +27,8 @@ pub struct CheckedAttempt {
     pub attempt: u32,
     /// The network that the transaction is for.
     pub network: Network,
+    /// The paying wallet.
+    pub wallet: WalletId,
     /// The signers selected for this attempt, including this one.
     pub signers: Vec<SignerId>,
     /// The key that signs.
@@ -69,6 +71,7 @@ pub fn check(
         members: request.withdrawals().iter().map(|withdrawal| withdrawal.transfer).collect(),
         attempt: attempt.attempt,
         network: authorized.intent().network(),
+        wallet: authorized.intent().wallet,
         signers: attempt.signers.clone(),
         key: attempt.key,
         active: authorized.key().clone(),

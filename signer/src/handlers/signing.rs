@@ -18,6 +18,7 @@ use strongroom_domain::{
     protocol::SignerResponse,
     reasons,
     transfer::{Attempts, ReturnPurpose, Transfer},
+    wallet::ConflictKey,
 };
 
 use super::{
@@ -53,7 +54,10 @@ impl Signer {
         let ConflictSet { uses, expires } = checked.conflict_set.clone();
         let members = checked.members.clone();
         let unsigned = checked.bytes.clone();
-        let maybe_signed = MaybeSigned { transfer, members, attempt, unsigned, uses, expires };
+        let has_nonce = uses.iter().any(|used| matches!(used, ConflictKey::Nonce(_)));
+        let nonce_owner = has_nonce.then_some((checked.wallet, checked.from));
+        let maybe_signed =
+            MaybeSigned { transfer, members, attempt, unsigned, uses, nonce_owner, expires };
         let noted = self.signing_history.note(maybe_signed, checked.cancels, head, self.now())?;
         drop(follower);
         self.signing_history.make_durable(noted)?;

@@ -23,8 +23,8 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, governance::LogRolledBack,
-    protocol::SignedHead, reasons, wallet::ConflictKey,
+    AddressPath, Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, WalletId,
+    governance::LogRolledBack, protocol::SignedHead, reasons, wallet::ConflictKey,
 };
 
 use crate::{
@@ -92,6 +92,9 @@ pub struct MaybeSigned {
     /// The UTXOs, nonce or new account that the attempt uses. Another attempt must share one of
     /// them, or wait until this one has expired.
     pub uses: BTreeSet<ConflictKey>,
+    /// The wallet and address whose nonce is in `uses`. `None` on networks without account nonces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce_owner: Option<(WalletId, AddressPath)>,
     /// When the attempt can no longer take effect. `None` if it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
@@ -422,12 +425,16 @@ impl SigningHistory {
         // A batch's members share its earlier attempts, so compare each attempt only once.
         let mut compared = BTreeSet::new();
         for RecordedAttempt { maybe_signed: other, .. } in earlier.flatten() {
-            if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
-                maybe_signed.conflict_set().check_excludes(
-                    other.attempt,
-                    &other.conflict_set(),
-                    now,
-                )?;
+            let is_same_sender = other.nonce_owner == maybe_signed.nonce_owner;
+            let is_repeated = is_same_sender && other.unsigned == maybe_signed.unsigned;
+            if compared.insert(Arc::as_ptr(other)) && !is_repeated {
+                let mut earlier = other.conflict_set();
+                // After a rollback, the same transfer can be requested from another wallet. Equal
+                // nonces of different addresses or networks don't exclude each other.
+                if !is_same_sender {
+                    earlier.uses.clear();
+                }
+                maybe_signed.conflict_set().check_excludes(other.attempt, &earlier, now)?;
             }
         }
         // Don't write an attempt twice, so that repeated requests can't fill the disk.

@@ -11,8 +11,8 @@
 use std::{fs, path::Path};
 
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
-    wallet::ConflictKey,
+    AddressPath, Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
+    WalletId, wallet::ConflictKey,
 };
 use uuid::Uuid;
 
@@ -34,7 +34,15 @@ fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee_per_gas: u64) -> Ma
     let transfer = TransferId(Uuid::from_u128(transfer));
     let unsigned = Bytes([nonce.to_be_bytes(), max_fee_per_gas.to_be_bytes()].concat());
     let uses = [ConflictKey::Nonce(nonce)].into();
-    MaybeSigned { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
+    MaybeSigned {
+        transfer,
+        members: Vec::new(),
+        attempt,
+        unsigned,
+        uses,
+        nonce_owner: None,
+        expires: None,
+    }
 }
 
 /// The signer's clock in these tests.
@@ -329,4 +337,20 @@ fn an_attempt_of_a_batch_counts_for_each_member() {
     assert_eq!(refusal(&signing_history, &batch(9, 6)), ErrorCode::SignerAttemptConflict);
     assert!(signing_history.abstain(members[0]).is_err());
     record_signing(&signing_history, &attempt(2, 1, 7, 20), 4);
+}
+
+#[test]
+fn the_same_nonce_of_another_wallet_or_address_excludes_nothing() {
+    let (_directory, path) = journal();
+    let from = |wallet, index, fee| MaybeSigned {
+        nonce_owner: Some((WalletId(Uuid::from_u128(wallet)), AddressPath::deposit(index))),
+        ..attempt(1, 1, 5, fee)
+    };
+    record_signing(&open(&path), &from(1, 0, 10), 1);
+    let history = open(&path);
+    // Unsigned EVM transactions don't name their sender, so the bytes can even be the same.
+    for other in [from(2, 0, 20), from(1, 1, 20), from(2, 0, 10)] {
+        assert_eq!(refusal(&history, &other), ErrorCode::SignerAttemptConflict);
+    }
+    record_signing(&history, &from(1, 0, 20), 2);
 }

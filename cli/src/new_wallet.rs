@@ -61,7 +61,7 @@ impl WalletNew {
         stdout.text(&ask_to_approve(proposed.proposal))?;
         let key = proposed.wait_until_active(&server, &file).await?;
         // After an interruption, the key has its wallet already. At worst an empty account is left over.
-        let wallet: WalletId = if let Ok(wallet) = field(&key, "/wallet") {
+        let wallet: WalletId = if let Ok(wallet) = field(&key, "/wallets/0") {
             wallet
         } else {
             let request = json!({ "network": network, "key": proposed.key });

@@ -125,10 +125,10 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
         let page = server_client.get(&path).await?;
         for key in field::<Vec<Value>>(&page, "/items")? {
             let participants: Vec<Value> = field(&key, "/participants").unwrap_or_default();
-            let is_in_use = key.get("wallet").is_some_and(Value::is_string)
-                && field::<String>(&key, "/state")? != "retired";
-            if is_in_use && participants.contains(&json!(signer)) {
-                let wallet = field(&key, "/wallet")?;
+            if !participants.contains(&json!(signer)) {
+                continue;
+            }
+            for wallet in field::<Vec<WalletId>>(&key, "/wallets")? {
                 if !is_rotated(server_client, wallet).await? {
                     wallets.push(wallet);
                 }

@@ -311,7 +311,7 @@ impl Epochs {
         let active = active.map_err(|refusal| Stop::Wait(refusal.reason))?;
         let key = active.plan.key;
         let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
-        let work = SessionPurpose::Reserves { key, epoch };
+        let work = SessionPurpose::Reserves { key, wallet, epoch };
         let signature = self.proofs.sign_message(sender, work, &text).await?;
         let proven = Proven { epoch, wallet, signature };
         self.proofs.record(Command::ProveReserves(proven)).await

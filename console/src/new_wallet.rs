@@ -89,7 +89,7 @@ async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<Spare
         return Ok(None);
     }
     let keys = context.newest(&KEYS, Filter::default(), MAX_ROWS).await?;
-    let is_spare = |key: &Row| key.text("protocol") == protocol && key.get("wallet").is_null();
+    let is_spare = |key: &Row| key.text("protocol") == protocol && key.texts("wallets").is_empty();
     let Some(row) = keys.into_iter().find(is_spare) else { return Ok(None) };
     let proposal = context.row(&PROPOSALS, row.text("proposal")).await?;
     let progress =

@@ -190,14 +190,14 @@ COMMENT ON COLUMN reserves.disputes IS 'How often an auditor or regulator has di
 
 CREATE VIEW keys_and_quorums AS
 SELECT k.key, k.protocol, k.threshold, cardinality(k.participants) AS participant_count, k.participants AS signers, k.state,
-  k.wallet, k.requested_at, k.epoch AS shares, b.backups, b.drilled_at, k.reason, k.changed_at,
+  k.wallets, k.requested_at, k.epoch AS shares, b.backups, b.drilled_at, k.reason, k.changed_at,
   greatest(k.entry, b.entry) AS entry, m.log_size, m.log_root
 FROM projections.keys k
   CROSS JOIN LATERAL (SELECT count(*) FILTER (WHERE s.epoch = k.epoch) AS backups, min(s.drilled_at) AS drilled_at,
     max(s.entry) AS entry FROM projections.key_backups s WHERE s.key = k.key) b
   CROSS JOIN log.moment m;
 COMMENT ON VIEW keys_and_quorums IS 'Keys, and how many signers must use each together. projections.key_steps has their ceremonies.';
-COMMENT ON COLUMN keys_and_quorums.state IS 'retired: its wallet was rotated. quarantined: no signer uses it until a quorum releases it.';
+COMMENT ON COLUMN keys_and_quorums.state IS 'retired: its wallets were rotated. quarantined: no signer uses it until a quorum releases it.';
 COMMENT ON COLUMN keys_and_quorums.shares IS 'How often the key got new shares, because signers changed or shares were renewed. It starts at 1.';
 COMMENT ON COLUMN keys_and_quorums.backups IS 'How many signers have a backup of their present share.';
 COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';

@@ -127,8 +127,8 @@ pub use decision::{
     permanent_refusal, planned_change, proposal_context, restoring_change, screening_status,
 };
 pub use decision::{
-    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, creditable_surplus,
-    explain_skipped,
+    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
+    creditable_surplus, explain_skipped,
 };
 pub use decision::{SubsidyHeadroom, can_subsidize};
 pub use event::{DecodeError, Event};

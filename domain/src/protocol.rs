@@ -11,7 +11,7 @@
 //! form is frozen like that of events.
 
 use crate::{
-    Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId,
+    Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId, WalletId,
     approval_message,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed},
@@ -102,9 +102,10 @@ pub enum SessionPurpose {
         /// The epoch (generation) of the shares that sign.
         epoch: u32,
     },
-    /// Signs for the funds of the key's wallet in a proof of reserves.
+    /// Signs for the funds of one of the key's wallets in a proof of reserves.
     Reserves {
         key: KeyId,
+        wallet: WalletId,
         /// The number of the proof of reserves. Unrelated to share epochs.
         epoch: u32,
     },

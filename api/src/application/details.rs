@@ -341,12 +341,13 @@ const EFFECT: ComputedField = ComputedField {
     .optional(),
     read: |application, _, row| {
         let transfer = row.read("transaction")?;
-        let key = row.read("key")?;
+        let parent = Row::from_json(row.get(PARENT));
+        let wallet = parent.read("wallet")?;
         let unsigned = row.read("unsigned")?;
-        let call = call_intent(&Row::from_json(row.get(PARENT)))?;
+        let call = call_intent(&parent)?;
         let effect = application
             .bus()
-            .read(|state| decode_attempt(state, transfer, key, &unsigned, call.as_ref()));
+            .read(|state| decode_attempt(state, transfer, wallet, &unsigned, call.as_ref()));
         let Some(DecodedTx { payments, cost, .. }) = effect else { return Ok(Value::Null) };
         let payments = payments.iter().map(|Payment { asset, to, amount, .. }| json!({ "asset": asset, "to": to, "amount": amount }));
         Ok(json!({ "payments": payments.collect::<Value>(), "cost": cost }))
@@ -395,11 +396,10 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
 fn decode_attempt(
     state: &State,
     transfer: TransferId,
-    key: KeyId,
+    wallet: WalletId,
     unsigned: &Bytes,
     call: Option<&Intent>,
 ) -> Option<DecodedTx> {
-    let wallet = state.keys.get(&key)?.existing().ok()?.wallet?;
     let context = WalletContext::from_state(state, wallet).ok()?;
     // Once a transfer is confirmed or closed, the state has only its id, and not what was requested.
     let request = state.transfers.get(&transfer).and_then(Transfer::request);

@@ -54,20 +54,20 @@ impl Application {
 
     pub(super) fn current_interruptions(&self) -> Vec<Interruption> {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
-        let keys: Vec<KeyId> = self.bus().read(|state| {
+        let wallets: Vec<(KeyId, WalletId)> = self.bus().read(|state| {
             interruptions
                 .extend(state.freezes.active().map(|(_, frozen)| interruption(state, frozen)));
             state
                 .keys
                 .iter()
-                .filter(|(_, key)| paying_wallet(key).is_some())
-                .map(|(id, _)| *id)
+                .flat_map(|(id, key)| paying_wallets(key).map(move |wallet| (*id, wallet)))
                 .collect()
         });
-        for key in keys {
+        for (key, wallet) in wallets {
             // The signers are asked while the state isn't locked.
             let able = self.0.parts.signers.able_signers(key);
-            interruptions.extend(self.bus().read(|state| stopped_wallet(state, key, &able)));
+            interruptions
+                .extend(self.bus().read(|state| stopped_wallet(state, key, wallet, &able)));
         }
         interruptions.sort_by_key(|interruption| !interruption.everything);
         interruptions
@@ -83,18 +83,22 @@ impl Application {
     }
 }
 
-/// The key's wallet. `None` if nothing is paid from it any more, or if users sign for it.
-fn paying_wallet(key: &Key) -> Option<WalletId> {
-    let existing = key.existing().ok()?;
-    existing
-        .wallet
-        .filter(|_| !existing.retired && existing.plan.protocol.scheme() != KeyScheme::Multisig)
+/// The key's wallets, unless it is retired or external cosigners sign for it.
+fn paying_wallets(key: &Key) -> impl Iterator<Item = WalletId> {
+    key.existing()
+        .into_iter()
+        .filter(|key| !key.retired && key.plan.protocol.scheme() != KeyScheme::Multisig)
+        .flat_map(|key| key.wallets.iter().copied())
 }
 
 /// `able` are the signers that can use the key now.
-fn stopped_wallet(state: &State, key: KeyId, able: &BTreeSet<SignerId>) -> Option<Interruption> {
+fn stopped_wallet(
+    state: &State,
+    key: KeyId,
+    wallet: WalletId,
+    able: &BTreeSet<SignerId>,
+) -> Option<Interruption> {
     let key = state.keys.get(&key)?;
-    let wallet = paying_wallet(key)?;
     let existing = key.existing().ok()?;
     let threshold = usize::from(existing.plan.threshold);
     let trusted = BTreeSet::from_iter(trusted_participants(state, existing));

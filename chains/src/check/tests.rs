@@ -107,7 +107,7 @@ fn key(protocol: Protocol) -> ActiveKey {
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
         proof: PossessionStatus::Given { epoch: 1 },
-        wallet: Some(id()),
+        wallets: [id()].into(),
         retired: false,
         proposal: id(),
     }

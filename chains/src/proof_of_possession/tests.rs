@@ -43,7 +43,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
         proof: PossessionStatus::Awaited,
-        wallet: None,
+        wallets: [].into(),
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),
         proposal: id::<ProposalId>(3),

@@ -76,24 +76,25 @@ fn check_new_participants(state: &State, change: &KeyChange) -> Result<(), Refus
 fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let policy = state.policy()?;
-    let Some(wallet) = active.wallet else { return Ok(()) };
     if signers::check_trusted(state, &change.dropped).is_ok() {
         return Ok(());
     }
-    let active_wallet = state.active_wallet(wallet)?;
-    match policy.on_compromise(wallet, active_wallet.tier, active_wallet.network) {
-        Some((rule, OnCompromise::Rotate)) => {
-            ErrorCode::Policy.refuse(reasons::compromise_requires_rotation(rule, wallet))
+    for &wallet in &active.wallets {
+        let active_wallet = state.active_wallet(wallet)?;
+        let response = policy.on_compromise(wallet, active_wallet.tier, active_wallet.network);
+        if let Some((rule, OnCompromise::Rotate)) = response {
+            return ErrorCode::Policy.refuse(reasons::compromise_requires_rotation(rule, wallet));
         }
-        Some((_, OnCompromise::Refresh)) | None => Ok(()),
     }
+    Ok(())
 }
 
 /// Refuses participants that would make the key's wallet warmer (more exposed) than its tier
 /// allows.
 fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
-    let Some(wallet) = active.wallet else { return Ok(()) };
+    // All wallets of a key have the same tier.
+    let Some(&wallet) = active.wallets.first() else { return Ok(()) };
     let tier = state.active_wallet(wallet)?.tier;
     // The old participants count too, because they can sign until the change completes.
     let mut signers = active.all_signers();

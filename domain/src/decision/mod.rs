@@ -67,6 +67,7 @@ pub use own_node::node_headroom;
 pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
 pub use request::evaluate_policy;
 pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
+pub use rotation::check_rotation_complete;
 pub(crate) use screening::check_transfer as check_cleared;
 pub use screening::{
     ScreeningStatus, checks_of, newest_result, permanent_refusal, screening_status,

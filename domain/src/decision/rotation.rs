@@ -4,11 +4,24 @@
 //! starts it, and rotation transfers then move the funds to the successor.
 
 use super::DecisionResult;
-use crate::{ErrorCode, State, WalletId, key, reasons};
+use crate::{ErrorCode, Refusal, State, WalletId, key, reasons};
 
-/// Retires the key of a rotated wallet, once it has no transfer in flight and no balance that is
-/// worth a rotation transfer.
+/// Retires the key of a rotated wallet, once none of the key's wallets needs it.
 pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
+    let key = state.active_wallet(id)?.key;
+    for wallet in &state.key(key).existing()?.wallets {
+        check_rotation_complete(state, *wallet)?;
+    }
+    state.decide_key(key, key::Command::Retire)
+}
+
+/// Checks that a wallet is rotated, and has no transfer in flight and no balance that is worth a
+/// rotation transfer.
+///
+/// # Errors
+///
+/// [`ErrorCode::InternalTransfer`] while the wallet still needs its key.
+pub fn check_rotation_complete(state: &State, id: WalletId) -> Result<(), Refusal> {
     let wallet = state.active_wallet(id)?;
     wallet.rotation()?;
     let tokens = &state.policy()?.tokens;
@@ -19,5 +32,5 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     if state.transfers_from(id).next().is_some() || wallet.funds.has_reservations() {
         return ErrorCode::InternalTransfer.refuse(reasons::rotation_transfers_in_flight(id));
     }
-    state.decide_key(wallet.key, key::Command::Retire)
+    Ok(())
 }

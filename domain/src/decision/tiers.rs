@@ -49,7 +49,7 @@ pub(super) fn check(
             &hot_signers,
         );
         participants.check(*tier).map_err(|refusal| {
-            let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
+            let wallet = key.wallets.first().copied().filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
                 Some(wallet) => reasons::other_wallet_tier_violated(wallet, refusal.reason),
                 None => refusal.reason,

@@ -48,6 +48,9 @@ pub(super) fn create_wallet(
     tiers::check(state, active, tier, active.all_signers())?;
     governance.policy.check_admits(network)?;
     let events = state.decide_wallet(id, wallet::Command::Create(created))?;
+    if let Some(wallet) = active.wallets.first() {
+        return ErrorCode::KeyState.refuse(reasons::key_already_assigned(*wallet));
+    }
     Ok(events.and(state.decide_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
 }
 

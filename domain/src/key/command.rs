@@ -37,7 +37,8 @@ pub enum Command {
     /// Records the public key that a participant obtained from the ceremony. The caller has
     /// verified the signature.
     Confirm(Confirmed),
-    /// Binds the key to a wallet. A key serves only one wallet, and must have proven possession.
+    /// Binds a key that has proven possession to a wallet. The caller has checked that this is the
+    /// key's first wallet, or an approved sibling.
     Assign(Assigned),
     /// Abandons a key that is awaiting approval or being generated.
     Fail {
@@ -48,7 +49,7 @@ pub enum Command {
     Quarantine(Quarantined),
     /// Quarantines the key at a security officer's request. The caller has checked the user's role.
     Halt(Halted),
-    /// Marks the key as retired. The caller has checked that its wallet was rotated and is empty.
+    /// Marks the key as retired. The caller has checked that its wallets are rotated and empty.
     Retire,
     /// Lifts the key's quarantine after a quorum's approval.
     Release {

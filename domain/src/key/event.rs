@@ -89,7 +89,7 @@ events! {
 
     /// The key was bound to a wallet.
     pub struct Assigned = "key.assigned" {
-        /// The only wallet that the key will sign for.
+        /// The key's first wallet, or a sibling of that wallet.
         pub wallet: WalletId,
     }
 
@@ -222,7 +222,7 @@ events! {
         pub signature: Bytes,
     }
 
-    /// The key's wallet was rotated, and has no balance left that is worth a rotation transfer.
+    /// The key's wallets were rotated, and have no balance left that is worth a rotation transfer.
     pub struct Retired = "key.retired" {}
 }
 

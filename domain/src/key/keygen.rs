@@ -35,7 +35,7 @@ impl ActiveKey {
             drilled: BTreeMap::new(),
             cosigners: ceremony.cosigners,
             proof: PossessionStatus::Awaited,
-            wallet: None,
+            wallets: [].into(),
             retired: false,
             proposal: ceremony.proposal,
         }

@@ -2,7 +2,7 @@
 //! with the signers.
 //!
 //! A quorum approves a *ceremony*, in which signers (the *participants*) generate the key. The key
-//! must then give a *proof of possession*, a test signature, before it is assigned to its one
+//! must then give a *proof of possession*, a test signature, before it is assigned to a
 //! wallet. The shares of an MPC key can later be backed up, refreshed or reshared. Each generation
 //! of shares is an *epoch*.
 
@@ -25,7 +25,7 @@ use crate::{
     freeze::check_reason, reasons,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -124,10 +124,11 @@ pub struct ActiveKey {
     pub parts: BTreeMap<u16, Bytes>,
     /// Whether the key has proven that it can sign.
     pub proof: PossessionStatus,
-    /// The only wallet that the key signs for, once assigned.
-    pub wallet: Option<WalletId>,
-    /// Whether the key's wallet was rotated and emptied. A retired key still signs transfers out of
-    /// that wallet: rotation transfers of late deposits, and approved withdrawals of the remainder.
+    /// The wallets that the key signs for: the original and its siblings, each on another network.
+    pub wallets: BTreeSet<WalletId>,
+    /// Whether all of the key's wallets were rotated and emptied. A retired key still signs
+    /// transfers out of them: rotation transfers of late deposits, and approved withdrawals of the
+    /// remainder. A new sibling wallet ends the retirement.
     pub retired: bool,
     /// The proposal that authorized the key's ceremony.
     pub proposal: ProposalId,
@@ -249,9 +250,6 @@ impl Aggregate for Key {
             (Self::Requested(_) | Self::Ceremony(_), Command::Fail { reason }) => {
                 Ok(vec![CeremonyFailed { reason }.into()])
             }
-            (Self::Active(ActiveKey { wallet: Some(wallet), .. }), Command::Assign(_)) => {
-                ErrorCode::KeyState.refuse(reasons::key_already_assigned(*wallet))
-            }
             (Self::Active(active), Command::Assign(assigned)) => {
                 active.check_proven()?;
                 Ok(vec![assigned.into()])
@@ -309,8 +307,9 @@ impl Aggregate for Key {
             (Self::Active(active), E::Retired(_)) => {
                 Self::Active(ActiveKey { retired: true, ..active })
             }
-            (Self::Active(active), E::Assigned(assigned)) => {
-                Self::Active(ActiveKey { wallet: Some(assigned.wallet), ..active })
+            (Self::Active(mut active), E::Assigned(assigned)) => {
+                active.wallets.insert(assigned.wallet);
+                Self::Active(ActiveKey { retired: false, ..active })
             }
             (Self::Requested(_) | Self::Ceremony(_), E::CeremonyFailed(_)) => Self::Failed,
             (Self::Active(active), E::Quarantined(_) | E::Halted(_)) => Self::Quarantined(active),

@@ -100,17 +100,14 @@ fn a_key_is_active_once_all_participants_have_confirmed_it() {
 }
 
 #[test]
-fn a_key_signs_for_one_wallet() {
+fn only_an_active_key_is_assigned_to_a_wallet() {
     let assigned = |n| Assigned { wallet: WalletId(Uuid::from_u128(n)) };
     given::<Key>([requested()])
         .when(Command::Assign(assigned(1)))
         .then_refused(ErrorCode::KeyState);
     let bound =
         given::<Key>(active()).when(Command::Assign(assigned(1))).then([assigned(1).into()]);
-    assert_eq!(
-        bound.decide(Command::Assign(assigned(2))).map_err(|r| r.code),
-        Err(ErrorCode::KeyState)
-    );
+    assert_eq!(bound.active().unwrap().wallets, [assigned(1).wallet].into());
 }
 
 #[test]

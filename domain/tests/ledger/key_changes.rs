@@ -154,7 +154,7 @@ fn refresh_and_reshare_preserve_the_public_key() {
     complete_change(&mut ledger, 2, replace(3, 4, [1, 2]));
     complete_change(&mut ledger, 3, drop_one(1, [2, 4]));
     let after = ledger.state.keys[&FROST_KEY].active().unwrap();
-    assert_eq!((&after.public_key, after.wallet), (&before.public_key, before.wallet));
+    assert_eq!((&after.public_key, &after.wallets), (&before.public_key, &before.wallets));
     assert_eq!(after.plan.threshold, before.plan.threshold);
     assert_eq!((after.epoch, participants(&ledger)), (4, vec![signer(2), signer(4)]));
     assert_eq!(after.index_of(signer(4)), Some(3), "it inherits the replaced signer's index");

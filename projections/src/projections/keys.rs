@@ -1,8 +1,8 @@
 //! Keys, the steps by which signers generate them, and the backups of their shares.
 
-use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows};
 use serde_json::{Value, json};
-use strongroom_domain::{Event, Stream, key::KeyEvent as E, reasons};
+use strongroom_domain::{Event, KeyId, Stream, WalletId, key::KeyEvent as E, reasons};
 
 pub static KEYS: Projection = Projection {
     name: "keys",
@@ -31,7 +31,7 @@ pub static KEYS: Projection = Projection {
                 "quarantined",
             ],
             "`unproven`: the key exists, but hasn't shown yet that it can sign, so no wallet can \
-             use it. `retired`: its wallet was rotated. `quarantined`: no signer uses the key \
+             use it. `retired`: its wallets were rotated. `quarantined`: no signer uses the key \
              until a quorum releases it.",
         )
         .filterable(),
@@ -41,7 +41,7 @@ pub static KEYS: Projection = Projection {
             "The public key, in hex.",
         )
         .optional(),
-        Column::id("wallet", "The wallet for which the key signs.").optional(),
+        Column::ids("wallets", "The wallets for which the key signs: the original, then its siblings."),
         Column::integer("epoch", "Counts how often the key got new shares. It starts at 1."),
         Column::one_of(
             "proof",
@@ -149,7 +149,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             "protocol": requested.plan.protocol.name(),
             "threshold": requested.plan.threshold, "participants": requested.plan.participants,
             "proposal": requested.proposal, "initiator": requested.initiator, "state": "awaiting_approval",
-            "epoch": 1,
+            "epoch": 1, "wallets": [],
             "proof": "awaited", "changed_at": logged.time,
         })),
         E::CeremonyApproved(_) => set(json!({ "state": "generating" })),
@@ -167,7 +167,11 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 Ok(())
             })
         }
-        E::Assigned(assigned) => set(json!({ "wallet": assigned.wallet })),
+        E::Assigned(assigned) => {
+// A new sibling wallet puts a retired key back in use.
+set(json!({ "state": "active" }))?;
+add_wallet(rows, id, assigned.wallet)
+}
         E::Retired(_) => set(json!({ "state": "retired" })),
         // An officer did it, and accuses no signer.
         E::Halted(halted) => set(json!({
@@ -200,6 +204,15 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         | E::BackedUp(_)
         | E::RecoveryDrilled(_) => Ok(()),
     }
+}
+
+fn add_wallet(rows: &Rows<'_>, key: KeyId, wallet: WalletId) -> Result<(), ApplyError> {
+    rows.change(&[&key], |row| {
+        let mut wallets = row.get("wallets").as_array().ok_or(RowMisfit)?.clone();
+        wallets.push(json!(wallet));
+        row.set("wallets", wallets);
+        Ok(())
+    })
 }
 
 fn apply_step(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {

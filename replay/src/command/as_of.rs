@@ -112,7 +112,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
         Ok(active) => json!({
             "key": id, "state": key.name(), "protocol": active.plan.protocol.name(),
             "threshold": active.plan.threshold, "participants": active.signers(),
-            "public_key": active.public_key, "wallet": active.wallet,
+            "public_key": active.public_key, "wallets": active.wallets,
         }),
         Err(_) => json!({ "key": id, "state": key.name() }),
     });

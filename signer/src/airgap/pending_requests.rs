@@ -9,7 +9,8 @@
 //! several sessions.
 
 use strongroom_domain::{
-    Bytes, KeyId, SignerId, State, Timestamp, TransferId, approval_message, check_trusted,
+    Bytes, KeyId, SignerId, State, Timestamp, TransferId, WalletId, approval_message,
+    check_trusted,
     key::{ActiveKey, Ceremony, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerRequest},
     transfer::{Attempts, Transfer},
@@ -82,17 +83,17 @@ fn active_key_requests(state: &State, key: KeyId, active: &ActiveKey) -> Vec<Sig
     if !matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch) {
         pending_requests.push(round_request(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
     }
-    if let Some(epoch) = unproven_epoch(state, active) {
-        pending_requests.push(round_request(SessionPurpose::Reserves { key, epoch }, 1));
-    }
+    pending_requests.extend(active.wallets.iter().filter_map(|&wallet| {
+        let epoch = unproven_epoch(state, wallet)?;
+        Some(round_request(SessionPurpose::Reserves { key, wallet, epoch }, 1))
+    }));
     pending_requests
 }
 
-/// Returns the number of the open proof of reserves, if this key's wallet has yet to sign it.
-fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
+/// Returns the number of the open proof of reserves, if the wallet has yet to sign it.
+fn unproven_epoch(state: &State, wallet: WalletId) -> Option<u32> {
     let log = state.governance.in_force().ok()?.log;
     let open = state.reserves.open()?;
-    let wallet = active.wallet?;
     let is_unproven = !open.wallets.get(&wallet)?.is_proven();
     let has_message = approval_message::reserve_proof(log, open, wallet).is_some();
     (is_unproven && has_message).then_some(open.number)

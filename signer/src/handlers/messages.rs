@@ -57,9 +57,10 @@ pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 3
             hash.update(transfer.0.as_bytes());
             hash.update(attempt.to_be_bytes());
         }
-        SessionPurpose::Reserves { key, epoch } => {
+        SessionPurpose::Reserves { key, wallet, epoch } => {
             hash.update([5]);
             hash.update(key.0.as_bytes());
+            hash.update(wallet.0.as_bytes());
             hash.update(epoch.to_be_bytes());
         }
     }

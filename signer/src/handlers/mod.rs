@@ -288,7 +288,9 @@ impl Signer {
                 self.change_share(key, epoch, round, encrypted)
             }
             SessionPurpose::Proof { key, epoch } => self.prove_key(key, epoch, messages),
-            SessionPurpose::Reserves { key, epoch } => self.prove_wallet(key, epoch, messages),
+            SessionPurpose::Reserves { key, wallet, epoch } => {
+                self.prove_wallet(key, wallet, epoch, messages)
+            }
             SessionPurpose::Attempt { transfer, attempt } => {
                 self.sign_in_rounds(transfer, attempt, messages)
             }

@@ -411,7 +411,9 @@ fn describe_request(request: &SignerRequest) -> String {
         SignerRequest::Step { work, round, .. } => match work {
             SessionPurpose::Ceremony { key } => format!("create key {key}, round {round}"),
             SessionPurpose::Proof { key, .. } => format!("show that key {key} can sign"),
-            SessionPurpose::Reserves { key, .. } => format!("sign for the reserves of key {key}"),
+            SessionPurpose::Reserves { wallet, .. } => {
+                format!("sign for the reserves of wallet {wallet}")
+            }
             SessionPurpose::Change { key, .. } => format!("change the shares of key {key}"),
             SessionPurpose::Attempt { transfer, .. } => format!("sign transfer {transfer}"),
         },

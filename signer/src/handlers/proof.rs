@@ -10,7 +10,7 @@ use strongroom_chains::{
     proof_of_possession::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
-    AddressPath, ErrorCode, KeyId, Network, Refusal, State, approval_message,
+    AddressPath, ErrorCode, KeyId, Network, Refusal, State, WalletId, approval_message,
     key::{ActiveKey, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerResponse},
     reasons,
@@ -74,6 +74,7 @@ impl Signer {
     pub(super) fn prove_wallet(
         &self,
         key: KeyId,
+        wallet: WalletId,
         epoch: u32,
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
@@ -82,7 +83,7 @@ impl Signer {
          -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
             let log = state.governance.in_force()?.log;
-            let needed = active.wallet.and_then(|wallet| {
+            let needed = active.wallets.get(&wallet).and_then(|&wallet| {
                 let reserve =
                     open_proof.wallets.get(&wallet).filter(|reserve| !reserve.is_proven())?;
                 Some((reserve.network, approval_message::reserve_proof(log, open_proof, wallet)?))
@@ -103,7 +104,7 @@ impl Signer {
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Threshold, _) => self.prove_in_rounds(
                 &active,
-                SessionPurpose::Reserves { key, epoch },
+                SessionPurpose::Reserves { key, wallet, epoch },
                 payload,
                 messages,
             ),

@@ -12,7 +12,7 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, Refusal, SignerId, TransferId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId, TransferId, WalletId,
     key::ActiveKey,
     protocol::{SessionPurpose, SignerBroadcast, SignerResponse},
     reasons,
@@ -43,6 +43,8 @@ const MAX_SESSION_IDS: usize = 256;
 enum Target {
     Transfer(TransferId),
     Key(KeyId),
+    /// Per wallet, because sibling wallets share a key and sign concurrently.
+    Reserves(WalletId),
 }
 
 /// The in-memory state of all signing sessions.
@@ -138,8 +140,8 @@ fn target(work: SessionPurpose) -> Target {
     match work {
         SessionPurpose::Ceremony { key }
         | SessionPurpose::Change { key, .. }
-        | SessionPurpose::Proof { key, .. }
-        | SessionPurpose::Reserves { key, .. } => Target::Key(key),
+        | SessionPurpose::Proof { key, .. } => Target::Key(key),
+        SessionPurpose::Reserves { wallet, .. } => Target::Reserves(wallet),
         SessionPurpose::Attempt { transfer, .. } => Target::Transfer(transfer),
     }
 }

@@ -53,7 +53,7 @@ fn active(key: &str) -> ActiveKey {
         parts: BTreeMap::new(),
         proof: PossessionStatus::Given { epoch: 1 },
         retired: false,
-        wallet: None,
+        wallets: [].into(),
         proposal: id.parse::<ProposalId>().unwrap(),
     }
 }

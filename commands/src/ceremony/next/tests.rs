@@ -54,7 +54,7 @@ fn every_state_of_a_key_has_its_step() {
         public_key: Bytes::default(),
         public_package: Bytes::default(),
         retired: false,
-        wallet: None,
+        wallets: [].into(),
         proposal: ProposalId(Uuid::from_u128(6)),
     };
     let requested = KeyRequest {

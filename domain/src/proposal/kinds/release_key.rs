@@ -18,12 +18,11 @@ impl ProposalAction for ReleaseKey {
     }
 
     fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
-        let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
-        let wallet =
-            wallet.map(|wallet| phrase!("wallet {}", names.id(LabelTarget::Wallet(wallet))));
+        let wallets = state.key(self.key).existing().into_iter().flat_map(|key| &key.wallets);
+        let wallets = wallets.map(|id| phrase!("wallet {}", names.id(LabelTarget::Wallet(*id))));
         Message::default()
             .field("RELEASE A KEY", "that is quarantined: signers use it again")
             .field("Key:", self.key)
-            .field("Signs for:", wallet.unwrap_or_default().or("no wallet"))
+            .field("Signs for:", Phrase::join("; ", wallets).or("no wallet"))
     }
 }

@@ -33,14 +33,14 @@ pub(super) struct CustodyStory {
 #[derive(Default)]
 struct KeyUsers {
     participants: BTreeSet<SignerId>,
-    wallet: Option<WalletId>,
+    wallets: BTreeSet<WalletId>,
 }
 
 impl KeyUsers {
-    /// Returns `true` for the streams of the key `id`, of its participants and of its wallet.
+    /// Returns `true` for the streams of the key `id`, of its participants and of its wallets.
     fn include(&self, id: KeyId, stream: Stream) -> bool {
         stream == Stream::Key(id)
-            || self.wallet.map(Stream::Wallet) == Some(stream)
+            || matches!(stream, Stream::Wallet(wallet) if self.wallets.contains(&wallet))
             || matches!(stream, Stream::Signer(signer) if self.participants.contains(&signer))
     }
 }
@@ -158,7 +158,7 @@ impl CustodyStory {
             users.participants = requested.plan.participants.iter().copied().collect();
         }
         if let KeyEvent::Assigned(assigned) = event {
-            users.wallet = Some(assigned.wallet);
+            users.wallets.insert(assigned.wallet);
         }
         if let KeyEvent::EpochAdvanced(advanced) = event {
             let participants = advanced.participants.values().copied().collect();
@@ -202,10 +202,11 @@ impl CustodyStory {
                     heading,
                     held.map(|(key, users)| {
                         let count = users.participants.len();
-                        let wallet = users.wallet.map(|wallet| format!(" of wallet {wallet}"));
+                        let wallets: Vec<_> =
+                            users.wallets.iter().map(|id| format!(" of wallet {id}")).collect();
                         format!(
                             "It is one of {count} participants of key {key}{}.",
-                            wallet.unwrap_or_default()
+                            wallets.join(" and")
                         )
                     }),
                 )

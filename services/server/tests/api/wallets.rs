@@ -23,7 +23,7 @@ async fn a_read_contains_every_earlier_write() {
     let wallets = server.get(&eve, "/wallets").await;
     assert_eq!(wallets.body["items"].as_array().unwrap().len(), 2);
     let key = server.get(&eve, &format!("/keys/{}", home.free_key)).await;
-    assert_eq!(key.body["wallet"], created.body["wallet"]);
+    assert_eq!(key.body["wallets"], json!([created.body["wallet"]]));
     assert_eq!((&key.body["state"], &key.body["threshold"]), (&json!("active"), &json!(2)));
     server.stop().await;
 }

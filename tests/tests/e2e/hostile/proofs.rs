@@ -230,7 +230,7 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
         let mut link = cluster.reader(0);
         let messages = cluster.named(&SIGNERS);
-        let work = SessionPurpose::Reserves { key, epoch };
+        let work = SessionPurpose::Reserves { key, wallet: wallet.id, epoch };
         assert_response(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
         cluster.pays(&wallet);
     };
@@ -241,7 +241,11 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     refuses(&mut cluster, "reserves-of-another-proof", key, 2);
     refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
 
-    let rounds = cluster.session(key, SessionPurpose::Reserves { key, epoch: 1 }, &SIGNERS);
+    let rounds = cluster.session(
+        key,
+        SessionPurpose::Reserves { key, wallet: wallet.id, epoch: 1 },
+        &SIGNERS,
+    );
     let (sender, text) = request(&cluster, &wallet);
     let form = messages(sender.network).unwrap();
     let payload = form.message(sender, &text).unwrap().sign;
@@ -272,7 +276,7 @@ fn reserves_are_signed_in_the_form_of_each_network() {
         says_what_is_owed_and_held(&mut cluster.ledger, wallet);
     }
     let signs = |wallet: &TestWallet, participant: usize| -> [u8; 64] {
-        let work = SessionPurpose::Reserves { key: wallet.key, epoch: 1 };
+        let work = SessionPurpose::Reserves { key: wallet.key, wallet: wallet.id, epoch: 1 };
         let mut link = cluster.reader(participant);
         match rounds::step(&mut link, work, &session(1), 1, rounds::ProtocolMessages::default()) {
             SignerResponse::Signatures { signatures } => signatures[0].array().unwrap(),

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_domain::{AccountId, Amount, SignerId, WalletId};
+use strongroom_domain::{AccountId, Amount, Network, SignerId, WalletId};
 
 use crate::{
     CliOutput, ServerClient, UserConfigFile,
@@ -24,6 +24,24 @@ pub enum WalletCommand {
     Rotate(WalletRotate),
     /// Propose this for every wallet whose key a signer holds.
     RotateAll(RotateAll),
+    /// Propose a sibling wallet with the same key on another EVM network, to recover deposits there.
+    Extend {
+        /// The original wallet's ID.
+        wallet: WalletId,
+        /// The network on which the deposits arrived.
+        #[arg(long)]
+        network: Network,
+    },
+    /// Mirror an address in a sibling wallet, which credits the funds there to the same client.
+    Mirror {
+        /// The sibling wallet's ID.
+        wallet: WalletId,
+        /// The deposit address of the original wallet.
+        address: String,
+        /// The client's account in the network's native asset. Defaults to an existing or a new one.
+        #[arg(long)]
+        account: Option<AccountId>,
+    },
     /// Print what other wallet software needs to watch or to recover a multisig wallet.
     Descriptor {
         /// The wallet's id.
@@ -70,6 +88,16 @@ impl WalletCommand {
             Self::Pay(payment) => wait_for(payment.request(config, stdout)),
             Self::Rotate(rotation) => stdout.json(&config.propose(&json!({ "rotate": rotation }))?),
             Self::RotateAll(rotation) => wait_for(rotation.request(config, stdout)),
+            Self::Extend { wallet, network } => {
+                let subject = json!({ "extend_wallet": { "wallet": wallet, "network": network } });
+                let proposal: Value = field(&config.propose(&subject)?, "/proposal")?;
+                stdout.json(&json!({ "proposal": proposal, "sibling": wallet.sibling(*network) }))
+            }
+            Self::Mirror { wallet, address, account } => {
+                let path = format!("/wallets/{wallet}/mirrored-addresses");
+                let request = json!({ "address": address, "account": account });
+                stdout.json(&config.post(&path, &request)?)
+            }
             Self::Descriptor { wallet } => {
                 stdout.json(&config.get(&format!("/wallets/{wallet}/descriptor"))?)
             }

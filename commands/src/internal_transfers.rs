@@ -24,7 +24,7 @@ use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
     InternalTransferLimits, Network, Priority, Reason, Refusal, State, Stream, Timestamp, Tokens,
-    TransferId, WalletId,
+    TransferId, WalletId, check_rotation_complete,
     governance::Role,
     key::ActiveKey,
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
@@ -505,8 +505,21 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
         Some(_) if pending.any || from.funds.has_reservations() => {
             wait(reasons::awaiting_outgoing_transfers())
         }
-        Some(_) => Step::Execute(Box::new(Command::RetireKey { wallet })),
+        Some(key) => wait_for_siblings(state, key, wallet)
+            .map_or_else(|| Step::Execute(Box::new(Command::RetireKey { wallet })), Step::Wait),
     }
+}
+
+/// Returns the wait for another wallet of `key` that still needs it, if there is one.
+fn wait_for_siblings(state: &State, key: &ActiveKey, wallet: WalletId) -> Option<StateReason> {
+    let mut others = key.wallets.iter().copied().filter(|other| *other != wallet);
+    let is_unrotated =
+        |id: &WalletId| active_wallet(state, *id).is_ok_and(|other| other.rotation.is_none());
+    if let Some(other) = others.clone().find(is_unrotated) {
+        return Some(StateReason::new(reasons::sibling_not_rotated(other)).alert(Role::Initiator));
+    }
+    let other = others.find(|other| check_rotation_complete(state, *other).is_err())?;
+    Some(StateReason::new(reasons::awaiting_sibling_rotation(other)))
 }
 
 /// Derives the address at which a wallet collects. On an account-based network it is its own first one, which belongs

@@ -9,7 +9,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Amount, Asset, Network, Timestamp, Tokens, WalletId, freeze::FreezeScope, max_balance_of,
+    Amount, Asset, Network, State, Timestamp, Tokens, WalletId, freeze::FreezeScope, max_balance_of,
 };
 use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
 use strongroom_rpc::Liquidity;
@@ -154,6 +154,31 @@ struct Wallet<'a> {
     holdings: Vec<(Asset, Amount)>,
     /// The sections about our own node.
     node: Option<Markup>,
+    siblings: Siblings,
+}
+
+/// The other wallets of a wallet's key, and the networks on which it could have more.
+#[derive(Default)]
+struct Siblings {
+    existing: BTreeMap<Network, WalletId>,
+    /// Empty for a sibling, because only the original can be extended.
+    possible: Vec<Network>,
+}
+
+fn siblings(state: &State, id: WalletId) -> Option<Siblings> {
+    let wallet = state.wallets.get(&id)?.active().ok()?;
+    let ids = state.keys.get(&wallet.key)?.existing().ok()?.wallets.iter();
+    let mut existing: BTreeMap<_, _> =
+        ids.filter_map(|id| Some((state.network_of(*id)?, *id))).collect();
+    let is_extendable = wallet.network.has_siblings() && wallet.sibling.is_none();
+    let admitted = state.governance.in_force().ok()?.policy.confirmations.keys().copied();
+    let possible = admitted
+        .filter(|network| {
+            is_extendable && network.has_siblings() && !existing.contains_key(network)
+        })
+        .collect();
+    existing.remove(&wallet.network);
+    Some(Siblings { existing, possible })
 }
 
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
@@ -169,6 +194,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
         signers,
         holdings: holdings(&row)?,
         node: own_node(&context, id, network).await?,
+        siblings: context.state(|state| siblings(state, id)).unwrap_or_default(),
     };
     context.page("Wallet", &page)
 }

@@ -103,6 +103,15 @@ impl KeyId {
     }
 }
 
+impl WalletId {
+    /// Derives the ID of this wallet's sibling on `network`. It is known in advance, so that policy
+    /// rules can name the sibling before it exists.
+    #[must_use]
+    pub fn sibling(self, network: crate::Network) -> Self {
+        Self(derived("strongroom/sibling/v1", &[&self.to_string(), &network.to_string()]))
+    }
+}
+
 impl DepositId {
     /// Derives the ID from the deposit's location on the chain, so that seeing a deposit twice
     /// yields the same ID.

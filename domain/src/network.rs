@@ -417,6 +417,12 @@ impl Network {
         self.namespace() == "eip155"
     }
 
+    /// Whether a key can have sibling wallets on the family's other networks. This requires that it
+    /// has the same addresses there, and that every transaction commits to its chain ID.
+    pub fn has_siblings(self) -> bool {
+        self.namespace() == "eip155"
+    }
+
     /// Returns the kind of signature that the network requires.
     pub const fn signs(self) -> SignatureKind {
         self.row().signs

@@ -22,6 +22,7 @@ mod quota;
 mod reads;
 mod reserves;
 mod search;
+mod siblings;
 mod statements;
 mod transfers;
 mod usage;
@@ -89,6 +90,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         usage::operations(),
         offline_sessions::operations(),
         wallets::operations(),
+        siblings::operations(),
         webhooks::operations(),
         proposals::operations(),
     ]

@@ -18,12 +18,14 @@ pub struct AddressIndex {
     owners: HashMap<Address, WalletId>,
     /// For each wallet, the derivation index of the first deposit address not yet indexed.
     next: BTreeMap<WalletId, u32>,
+    /// For each sibling wallet, how many of its mirrored addresses are indexed.
+    mirrored: BTreeMap<WalletId, usize>,
 }
 
 impl AddressIndex {
     /// Creates an empty index. [`Self::refresh`] fills it.
     pub fn new(network: Network) -> Self {
-        Self { network, owners: HashMap::new(), next: BTreeMap::new() }
+        Self { network, owners: HashMap::new(), next: BTreeMap::new(), mirrored: BTreeMap::new() }
     }
 
     /// Returns whether no address is indexed.
@@ -36,6 +38,15 @@ impl AddressIndex {
         for (id, wallet) in &state.wallets {
             let Ok(active_wallet) = wallet.active() else { continue };
             if active_wallet.network != self.network {
+                continue;
+            }
+            if let Some(sibling) = &active_wallet.sibling {
+                let indexed = self.mirrored.insert(*id, sibling.mirrored.len()).unwrap_or_default();
+                for path in sibling.mirrored.iter().skip(indexed) {
+                    if let Some(address) = active_wallet.addresses.at(*path) {
+                        self.owners.insert(address.clone(), *id);
+                    }
+                }
                 continue;
             }
             for address in active_wallet.addresses.change() {
@@ -78,5 +89,35 @@ impl AddressIndex {
             source_addresses: source_addresses.clone(),
         };
         check_not_change(state, &seen).is_ok().then_some(seen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::{
+        AddressPath, Stream, Timestamp,
+        wallet::{AddressDerived, Created, SiblingLinked, Tier, WalletEvent},
+    };
+
+    fn id<T: std::str::FromStr<Err: std::fmt::Debug>>() -> T {
+        "00000000-0000-0000-0000-000000000001".parse().unwrap()
+    }
+
+    #[test]
+    fn mirrored_addresses_are_indexed_in_any_order() {
+        let network = Network::ETHEREUM_DEV;
+        let (mut state, mut index) = (State::default(), AddressIndex::new(network));
+        let mut apply = |event: WalletEvent| {
+            state.apply(Stream::Wallet(id()), &event.into(), Timestamp::EPOCH).unwrap();
+            index.refresh(&state);
+        };
+        apply(Created { network, key: id(), tier: Tier::Hot }.into());
+        apply(SiblingLinked { original: id(), proposal: id() }.into());
+        for path in [0, 9, 4].map(AddressPath::deposit) {
+            let address = format!("0x{}", path.index).parse().unwrap();
+            apply(AddressDerived { address, path, account: Some(id()) }.into());
+        }
+        assert_eq!(index.owners.len(), 3);
     }
 }

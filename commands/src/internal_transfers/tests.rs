@@ -11,7 +11,9 @@ use std::cell::Cell;
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, ProposalId, SignerId, Token, UserId,
     governance::{GovernanceEvent, Initialized},
-    key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
+    key::{
+        Activated, Assigned, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol,
+    },
     policy::{GasStation, MaxBalance},
     transfer::{AttemptAuthorized, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
@@ -155,6 +157,15 @@ fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
     assert_eq!(*command, Command::RetireKey { wallet: OLD });
     // With lower fees the same amount is worth an internal transfer, which may cost a 21st of it.
     assert_eq!(swept(next(&state, 900)).intent.max_fee, Amount::new(952));
+}
+
+#[test]
+fn an_alert_names_the_sibling_that_keeps_a_rotated_key_in_use() {
+    let mut state = rotated(20_000);
+    for wallet in [OLD, NEW] {
+        put(&mut state, Stream::Key(KEY), KeyEvent::from(Assigned { wallet }));
+    }
+    assert_eq!(alert(next(&state, 960)), reasons::sibling_not_rotated(NEW));
 }
 
 /// The limit is the approved cost.

@@ -84,6 +84,11 @@ strongroom_domain::define_reasons! {
         "{amount} remains in the wallet, because a rotation transfer would not deliver 20 times \
          its fee",
         next "Use a withdrawal to move what is at the wallet's omnibus address";
+    sibling_not_rotated(wallet: WalletId) =
+        "the rotated wallet's key can't be retired, because wallet {wallet} still uses it",
+        next "Rotate that wallet too";
+    awaiting_sibling_rotation(wallet: WalletId) =
+        "waiting for the rotation of wallet {wallet}, which has the same key";
     awaiting_outgoing_transfers() =
         "waiting for the wallet's outgoing transfers to finish";
     wallet_address_underivable() =

@@ -103,8 +103,18 @@ pub struct Compared {
     pub surpluses: Arc<Vec<UncreditedSurplus>>,
     /// The alert about a surplus worth sweeping that the previous comparison found too.
     pub surplus_alert: Option<Reason>,
+    /// The sibling wallets' addresses when the comparison began.
+    pub mirrored: MirroredAddresses,
     /// `None` if the node has no money of ours.
     pub liquidity: Option<Liquidity>,
+}
+
+/// Tracks a network's mirrored addresses, whose earlier deposits only reconciliation can find.
+#[derive(Clone, Copy, Default)]
+pub struct MirroredAddresses {
+    count: usize,
+    /// The tip when `count` last changed. Comparisons repeat until that block is confirmed.
+    tip: u64,
 }
 
 /// What a wallet has of an asset on its chain.
@@ -198,6 +208,7 @@ pub struct ReconciliationScratch {
     recheck: BTreeSet<Address>,
     /// Since when each balance deposit has lacked attestations.
     unattested: BTreeMap<DepositId, Timestamp>,
+    mirrored: MirroredAddresses,
     scan: Option<WalletScan>,
     /// Whether `scan` reads every funded address.
     is_exhaustive: bool,
@@ -228,10 +239,12 @@ impl Job for Reconciliation {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
-        if wakeup == Wakeup::Entry(Stream::Reconciliation) {
-            self.open_discrepancies()
-        } else {
-            vec![]
+        match wakeup {
+            Wakeup::Entry(Stream::Reconciliation) => self.open_discrepancies(),
+            Wakeup::Entry(Stream::Wallet(id)) => {
+                self.newly_mirrored(id).map(Item::Chain).into_iter().collect()
+            }
+            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
         }
     }
 
@@ -268,6 +281,13 @@ impl Job for Reconciliation {
         let compared = Compared { at: now, next_due, liquidity, ..*compared };
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
+        // An address was mirrored during the scan, so its wakeup only continued that scan.
+        if let Item::Chain(network) = item
+            && self.last.get(*network).is_some_and(|compared| compared.block.is_some())
+            && self.bus.read(|state| mirrored_addresses(state, *network)) != scratch.mirrored.count
+        {
+            return Ok(Next::Continue);
+        }
         let wait = StateReason::new(next).until(due);
         Ok(Next::Wait(self.with_alert(item, wait)))
     }
@@ -281,12 +301,25 @@ impl Reconciliation {
         self.bus.read(open)
     }
 
+    /// Returns a sibling wallet's network if it has mirrored addresses that no comparison has read.
+    fn newly_mirrored(&self, id: WalletId) -> Option<Network> {
+        let (network, mirrored) = self.bus.read(|state| {
+            let wallet = state.wallets.get(&id)?.active().ok()?;
+            wallet.sibling.as_ref()?;
+            Some((wallet.network, mirrored_addresses(state, wallet.network)))
+        })?;
+        self.nodes.node(network)?;
+        (self.last.get(network).unwrap_or_default().mirrored.count != mirrored).then_some(network)
+    }
+
     /// The seconds until the comparison after this one.
     fn pause_s(&self, item: &Item, compared: &Compared) -> u64 {
         let is_empty = matches!(item, Item::Chain(_)) && compared.block.is_none();
+        let is_early =
+            compared.block.as_ref().is_some_and(|block| block.height < compared.mirrored.tip);
         if compared.liquidity.is_some() {
             self.every_s.min(OWN_NODE_INTERVAL_S)
-        } else if is_empty || compared.has_unconfirmed_shortfall() {
+        } else if is_empty || is_early || compared.has_unconfirmed_shortfall() {
             self.every_s.min(RECHECK_INTERVAL_S)
         } else {
             self.every_s
@@ -357,10 +390,14 @@ impl Reconciliation {
         if scratch.scan.is_none() {
             // Reorgs that are not in the log yet would look like shortfalls, and so would everything
             // that a node lacks because it is behind.
-            if self.nodes.recorded_tip(network).is_none() {
+            let Some(tip) = self.nodes.recorded_tip(network) else {
                 // If the node is down, report that instead.
                 node.tip().await?;
                 return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
+            };
+            let count = self.bus.read(|state| mirrored_addresses(state, network));
+            if count != scratch.mirrored.count {
+                scratch.mirrored = MirroredAddresses { count, tip: tip.height };
             }
             scratch.recheck.extend(self.revert_stale(network, &mut scratch.unattested).await?);
             let for_reserves = self.bus.read(|state| has_uncounted_reserves(state, network));
@@ -428,6 +465,7 @@ impl Reconciliation {
         Ok(Compared {
             block: Some(result.block.clone()),
             balances,
+            mirrored: scratch.mirrored,
             is_exhaustive: scratch.is_exhaustive,
             surpluses: Arc::new(surpluses),
             surplus_alert,
@@ -480,6 +518,13 @@ fn owner(state: &State, configured: Option<UserId>) -> UserId {
     let best =
         users.max_by_key(|user| (Some(user.id) == configured, user.roles.contains(&Role::Officer)));
     best.map_or(UserId::SERVER, |user| user.id)
+}
+
+/// Returns the number of addresses in the network's sibling wallets.
+fn mirrored_addresses(state: &State, network: Network) -> usize {
+    let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
+    let siblings = wallets.filter(|wallet| wallet.network == network && wallet.sibling.is_some());
+    siblings.map(|wallet| wallet.addresses.len()).sum()
 }
 
 /// Whether the open proof of reserves needs the balances of a wallet on this network.

@@ -391,7 +391,11 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
     )
 }
 
-fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, effect }: &PolicyRule) -> Phrase {
+/// Describes what a rule requires, and of which transfers.
+pub(crate) fn describe_rule(
+    tokens: &Tokens,
+    PolicyRule { id: _, scope, effect }: &PolicyRule,
+) -> Phrase {
     phrase!("{}{} ({})", effect.inner().text(tokens), describe_scope(tokens, scope), effect.kind())
 }
 

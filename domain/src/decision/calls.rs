@@ -20,6 +20,11 @@ use crate::{
 pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
     let governance = state.governance.in_force()?;
+    // A call can act on another chain: a rollup's bridge on Ethereum runs a transaction on the rollup
+    // as the caller. The sibling's rules would then govern the original wallet's funds.
+    if state.active_wallet(intent.wallet)?.sibling.is_some() {
+        return ErrorCode::CallInvalid.refuse(reasons::sibling_cannot_call());
+    }
     call.check(intent)?;
     check_caller(state, intent)?;
     if intent.allowance_token(&governance.policy.tokens).is_some() {

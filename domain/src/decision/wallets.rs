@@ -1,7 +1,8 @@
 //! Decides wallet creation and address derivation.
 //!
-//! A wallet is one key on one network, and a key serves only one wallet. Each derived address has
-//! an [`AddressPath`], and can be assigned to the account that its deposits are credited to.
+//! A wallet is one key on one network. A key gets further wallets only through the `extend_wallet`
+//! proposal. Each derived address has an [`AddressPath`], and can be assigned to the account that
+//! its deposits are credited to.
 
 use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
@@ -43,6 +44,9 @@ pub(super) fn create_wallet(
         return ErrorCode::WalletState
             .refuse(reasons::key_protocol_wrong_network(protocol.name(), network));
     }
+    if crate::id::is_derived(id.0) {
+        return ErrorCode::WalletState.refuse(reasons::wallet_id_reserved_for_siblings());
+    }
     tiers::check_network(network, tier)?;
     tiers::check_clocks(governance, network, &active.all_signers())?;
     tiers::check(state, active, tier, active.all_signers())?;
@@ -66,9 +70,12 @@ fn has_one_address(state: &State, wallet: &ActiveWallet) -> Result<bool, Refusal
 ///
 /// # Errors
 ///
-/// Refuses if the wallet is not active.
+/// Refuses if the wallet is not active, or is a sibling, which has no addresses of its own.
 pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
     let wallet = state.active_wallet(id)?;
+    if let Some(sibling) = &wallet.sibling {
+        return ErrorCode::AddressState.refuse(reasons::sibling_only_mirrors(sibling.original));
+    }
     let is_single = has_one_address(state, wallet)?;
     Ok(AddressPath {
         branch,
@@ -77,7 +84,7 @@ pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressP
 }
 
 /// Records a derived address and the account that owns it, if any. Repeating the command is a no-op
-/// for Lightning and single-address wallets.
+/// for Lightning, single-address and sibling wallets.
 pub(super) fn derive_address(
     state: &State,
     id: WalletId,
@@ -90,6 +97,10 @@ pub(super) fn derive_address(
             return ErrorCode::AccountState
                 .refuse(reasons::address_owner_wrong_asset(active_account.asset, wallet.network));
         }
+    }
+    if let Some(sibling) = &wallet.sibling {
+        check_mirrors(state, sibling.original, &derived)?;
+        return state.decide_wallet(id, wallet::Command::Mirror(derived));
     }
     let requested = DerivedAddress { path: derived.path, account: derived.account };
     let is_known = wallet.addresses.get(&derived.address) == Some(&requested);
@@ -109,6 +120,26 @@ pub(super) fn derive_address(
         return ErrorCode::WalletSingleAddress.refuse(reasons::single_address_taken(id));
     }
     state.decide_wallet(id, wallet::Command::Derive(derived))
+}
+
+/// Checks that `original` has the same address at the same path, for the same client. Otherwise a
+/// compromised server could claim a misdirected deposit for an accomplice.
+fn check_mirrors(
+    state: &State,
+    original: WalletId,
+    derived: &AddressDerived,
+) -> Result<(), Refusal> {
+    let source = state.active_wallet(original)?.address_at(derived.path);
+    let Some((_, Some(owner))) = source.filter(|(address, _)| **address == derived.address) else {
+        return ErrorCode::AddressState.refuse(reasons::sibling_only_mirrors(original));
+    };
+    let client = state.active_account(owner)?.client;
+    let account = derived.account.map(|id| state.active_account(id)).transpose()?;
+    // The account of a held deposit has the same client, but can only pay a third party.
+    if account.is_some_and(|account| account.client == client && account.only_to.is_none()) {
+        return Ok(());
+    }
+    ErrorCode::AddressState.refuse(reasons::mirror_client_mismatch(&derived.address, client))
 }
 
 /// Returns the derivation path of one of the wallet's addresses.

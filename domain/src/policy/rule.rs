@@ -19,6 +19,26 @@ pub struct PolicyRule {
     pub effect: RuleEffect,
 }
 
+impl PolicyRule {
+    /// Returns whether the rule can apply to a transfer from this wallet, in any asset that `policy`
+    /// admits on its network.
+    pub(crate) fn can_apply(
+        &self,
+        policy: &Policy,
+        wallet: WalletId,
+        network: Network,
+        tier: Tier,
+    ) -> bool {
+        let tokens = policy.tokens.on(network).map(|(asset, _)| asset);
+        let mut assets: Vec<_> = tokens.chain([network.native_asset()]).collect();
+        assets.retain(|asset| self.scope.fits_wallet(wallet, network, tier, *asset));
+        if let Some(Threshold::Amount { asset: limited, .. }) = self.scope.over {
+            assets.retain(|asset| *asset == limited.without_item());
+        }
+        !assets.is_empty() && self.effect.inner().never_applies(&assets).is_none()
+    }
+}
+
 /// The transfers that a rule applies to: those that match every set. An empty set matches
 /// everything.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -46,6 +46,7 @@ catalog! {
     reserves,
     screening_checks,
     settlement,
+    siblings,
     signer_connection,
     signer_log,
     signer_request,

@@ -473,6 +473,7 @@ impl Balance {
                 self.add_reservation(*transfer, reservation.clone())
             }
             E::Created(_)
+            | E::SiblingLinked(_)
             | E::RotationApproved(_)
             | E::TransferPosted(_)
             | E::AddressDerived(_)

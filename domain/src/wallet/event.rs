@@ -27,7 +27,16 @@ events! {
         pub tier: Tier,
     }
 
-    /// A deposit or change address was derived.
+    /// The wallet that this entry created is a sibling: it has another wallet's key and tier, and
+    /// only mirrors that wallet's addresses.
+    pub struct SiblingLinked = "wallet.sibling_linked" {
+        /// The wallet whose addresses it mirrors.
+        pub original: WalletId,
+        /// The `extend_wallet` proposal that a quorum approved.
+        pub proposal: ProposalId,
+    }
+
+    /// A deposit or change address was derived, or mirrored in a sibling wallet.
     pub struct AddressDerived = "wallet.address_derived" {
         /// The address in canonical form.
         pub address: Address,

@@ -437,6 +437,7 @@ impl UtxoSet {
                 Ok(())
             }
             E::Created(_)
+            | E::SiblingLinked(_)
             | E::RotationApproved(_)
             | E::TransferPosted(_)
             | E::AddressDerived(_)

@@ -50,6 +50,19 @@ pub struct ActiveWallet {
     pub funds: Funds,
     /// The latest approved key rotation, if the wallet has been rotated.
     pub rotation: Option<RotationApproved>,
+    /// Set if this is a sibling wallet.
+    pub sibling: Option<Sibling>,
+}
+
+/// The link from a *sibling wallet* to its original. A sibling uses the original's key on another
+/// EVM network, to recover deposits that were sent there by mistake (decision 0076).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Sibling {
+    /// The wallet whose addresses it mirrors. Never a sibling itself.
+    pub original: WalletId,
+    /// The mirrored addresses, oldest first. Their indexes come in any order, so incremental readers
+    /// track their position in this list.
+    pub mirrored: Vec<AddressPath>,
 }
 
 /// The derivation and owner of a wallet address.
@@ -66,6 +79,10 @@ pub struct DerivedAddress {
 pub enum Command {
     /// Creates the wallet.
     Create(Created),
+    /// Creates the wallet as a sibling of another.
+    CreateSibling(Created, SiblingLinked),
+    /// Records a sibling's address. The caller has checked it against the original wallet.
+    Mirror(AddressDerived),
     /// Records the next deposit or change address.
     Derive(AddressDerived),
     /// Adds a confirmed UTXO.
@@ -230,6 +247,21 @@ impl ActiveWallet {
         balance.reserve(reserved)
     }
 
+    /// Unlike [`Self::derive`], this is allowed after a rotation, because no other wallet can ever
+    /// reach the funds at the address.
+    fn mirror(&self, derived: AddressDerived) -> Result<Vec<WalletEvent>, Refusal> {
+        match self.address_at(derived.path) {
+            Some((_, account)) if account == derived.account => Ok(Vec::new()),
+            Some((address, _)) => {
+                ErrorCode::AddressState.refuse(reasons::address_already_mirrored(address))
+            }
+            None if self.addresses.is_empty() && derived.path != AddressPath::OMNIBUS => {
+                ErrorCode::AddressState.refuse(reasons::omnibus_address_not_mirrored())
+            }
+            None => Ok(vec![derived.into()]),
+        }
+    }
+
     fn derive(&self, derived: AddressDerived) -> Result<Vec<WalletEvent>, Refusal> {
         let AddressPath { branch, index } = derived.path;
         let is_deposit = matches!(branch, Branch::Deposit);
@@ -263,8 +295,14 @@ impl Aggregate for Wallet {
     fn decide(&self, command: Command) -> Result<Vec<WalletEvent>, Refusal> {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
-            Command::Create(_) => ErrorCode::IdTaken.refuse(reasons::wallet_already_exists()),
+            Command::CreateSibling(created, linked) if self.0.is_none() => {
+                Ok(vec![created.into(), linked.into()])
+            }
+            Command::Create(_) | Command::CreateSibling(..) => {
+                ErrorCode::IdTaken.refuse(reasons::wallet_already_exists())
+            }
             Command::Derive(derived) => self.active()?.derive(derived),
+            Command::Mirror(derived) => self.active()?.mirror(derived),
             Command::AddUtxo(utxo) => self.active()?.funds.utxos()?.add(utxo),
             Command::RemoveUtxo(outpoint) => Ok(self.active()?.funds.utxos()?.remove(outpoint)),
             Command::ReserveUtxos(reserved) => self.active()?.funds.utxos()?.reserve(reserved),
@@ -297,10 +335,19 @@ impl Aggregate for Wallet {
                     addresses: Addresses::default(),
                     funds: Funds::empty(created.network.funds()),
                     rotation: None,
+                    sibling: None,
                 });
                 Ok(())
             }
+            (Some(active_wallet), WalletEvent::SiblingLinked(linked)) => {
+                active_wallet.sibling =
+                    Some(Sibling { original: linked.original, mirrored: Vec::new() });
+                Ok(())
+            }
             (Some(active_wallet), WalletEvent::AddressDerived(derived)) => {
+                if let Some(sibling) = &mut active_wallet.sibling {
+                    sibling.mirrored.push(derived.path);
+                }
                 let address = DerivedAddress { path: derived.path, account: derived.account };
                 let earlier = active_wallet.addresses.insert(derived.address.clone(), address);
                 earlier.map_or(Ok(()), |_| Err(corrupt()))

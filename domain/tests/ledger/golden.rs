@@ -162,6 +162,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let ledgers = vec![
         crate::subsidies::subsidized(false),
         crate::stuck::sped_up(),
+        crate::siblings::mirrored(),
         crate::batches::everything(),
         crate::bulk_approval::approved(),
         crate::book_transfers::traded(),

@@ -66,6 +66,7 @@ mod rules;
 mod sanctions_lists;
 mod screenings;
 mod security_officers;
+mod siblings;
 mod signer_builds;
 mod snapshots;
 mod spellings;

@@ -44,6 +44,8 @@ pub static WALLETS: Projection = Projection {
             "The wallet that replaces this one, if users decided to rotate this one.",
         )
         .optional(),
+        Column::id("original", "For a sibling wallet: the wallet whose addresses it mirrors.")
+            .optional(),
         Column::rows(
             "holdings",
             &HOLDINGS,
@@ -143,6 +145,9 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 row.set("address_count", count.checked_add(1).ok_or(RowMisfit)?);
                 Ok(())
             })
+        }
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::SiblingLinked(linked))) => {
+            rows.update(&[&id], json!({ "original": linked.original }))
         }
         (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => {
             rows.update(&[&id], json!({ "successor": approved.rotation.successor }))

@@ -69,6 +69,7 @@ fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
         addresses: Addresses::default(),
         funds,
         rotation: None,
+        sibling: None,
     };
     for (index, address) in addresses {
         let derived = DerivedAddress { path: path(*index), account: None };

@@ -74,7 +74,10 @@ impl ScanBreadth {
     ) -> bool {
         let mut held = account.assets.iter().filter(|(_, held)| !held.amount.is_zero());
         let is_due = |slice: u32| {
-            wallet.addresses.len() <= SMALL_WALLET || path.index % SLICES == slice % SLICES
+            // A sibling has only addresses at which funds are suspected.
+            wallet.sibling.is_some()
+                || wallet.addresses.len() <= SMALL_WALLET
+                || path.index % SLICES == slice % SLICES
         };
         match self {
             Self::Named => false,

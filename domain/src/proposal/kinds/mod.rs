@@ -10,6 +10,7 @@ mod book_transfer;
 mod cancel_on_chain;
 mod change_key;
 mod confirm_on_chain;
+mod extend_wallet;
 mod frozen_balance;
 mod hold_deposit;
 mod key_ceremony;
@@ -32,6 +33,7 @@ pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
 pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use confirm_on_chain::ConfirmOnChain;
+pub use extend_wallet::ExtendWallet;
 pub use frozen_balance::{ReleaseFrozenBalance, WriteOffFrozenBalance};
 pub use hold_deposit::HoldDeposit;
 pub use key_ceremony::KeyCeremony;
@@ -158,6 +160,7 @@ proposal_kinds! {
     "write_off_frozen_balance" = WriteOffFrozenBalance(WriteOffFrozenBalance), [Officer, Initiator] => policy;
     "hold_deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
     "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
+    "extend_wallet" = ExtendWallet(ExtendWallet), [Initiator, KeyCustodian] => keys;
 }
 
 /// The static properties of a kind of proposal.

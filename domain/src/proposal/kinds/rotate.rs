@@ -93,9 +93,27 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
         let next = further.rotation.successor;
         return refuse(reasons::successor_already_rotated(successor, next));
     }
+    check_shared_key(state, old, new)?;
     state.key(new.key).active()?.check_proven()?;
     check_fees(state, rotation, old)?;
     check_successor_change(state, old, successor)
+}
+
+/// Checks a successor that shares its key with other wallets.
+fn check_shared_key(state: &State, old: &ActiveWallet, new: &ActiveWallet) -> Result<(), Refusal> {
+    let refuse = |reason| ErrorCode::RotationInvalid.refuse(reason);
+    for &wallet in &state.key(new.key).existing()?.wallets {
+        if state.active_wallet(wallet)?.rotation.is_some() {
+            return refuse(reasons::successor_key_being_rotated(wallet));
+        }
+    }
+    if new.sibling.is_some() && old.sibling.is_none() {
+        return refuse(reasons::successor_is_sibling());
+    }
+    if new.sibling.is_some() && new.addresses.is_empty() {
+        return refuse(reasons::omnibus_address_not_mirrored());
+    }
+    Ok(())
 }
 
 /// Refuses to replace a successor that can still receive the funds, because users have already been
@@ -115,8 +133,8 @@ fn check_successor_change(
     old.check_not_rotated()
 }
 
-/// Describes a wallet, its key and the key's participants.
-fn describe_wallet(
+/// Describes a wallet, its key, and the key's participants and other wallets.
+pub(super) fn describe_wallet(
     state: &State,
     names: LabelResolver<'_>,
     wallet: WalletId,
@@ -127,6 +145,9 @@ fn describe_wallet(
     let message = message.field("  on:", active_wallet.network).field("  key:", active_wallet.key);
     let Ok(active) = state.key(active_wallet.key).existing() else { return message };
     let plan = &active.plan;
+    let others = active.wallets.iter().filter(|other| **other != wallet).map(|other| {
+        phrase!("wallet {}, which this doesn't change", names.id(LabelTarget::Wallet(*other)))
+    });
     let participants =
         active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
     message
@@ -135,4 +156,5 @@ fn describe_wallet(
             phrase!("{}, {} of its participants sign", plan.protocol.name(), plan.threshold),
         )
         .fields("  held by:", participants.map(|participant| phrase!("signer {}", participant)))
+        .fields("  same key:", others)
 }

@@ -13,7 +13,9 @@ use strongroom_domain::{
     governance::{GovernanceEvent, SignerChange},
     key::{ActiveKey, Key, KeyEvent},
     labels::{LabelEvent, LabelTarget},
-    proposal::{KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject},
+    proposal::{
+        ExtendWallet, KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject,
+    },
     signer::SignerEvent,
     transfer::{InternalRequested, TransferEvent},
     wallet::{Rotation, RotationApproved, WalletEvent},
@@ -314,6 +316,12 @@ impl CustodyStory {
             {
                 format!("may all of wallet {wallet} move to {successor}, and its key be retired?")
             }
+            Subject::ExtendWallet(ExtendWallet { wallet, network })
+                if self.concerns(Stream::Wallet(*wallet))
+                    || self.subject == Stream::Wallet(wallet.sibling(*network)) =>
+            {
+                format!("may wallet {wallet} get a sibling on {network}?")
+            }
             Subject::Rename(Rename { labeled, label }) if self.concerns_label(*labeled) => {
                 format!("may {} {} be called {label}?", labeled.kind(), labeled.id())
             }
@@ -337,6 +345,9 @@ impl CustodyStory {
                 "Wallet {id} was created on {}.\nFor the history of its key run: explain key-{key}.",
                 created.network
             ),
+            WalletEvent::SiblingLinked(linked) => {
+                format!("Wallet {id} mirrors the addresses of wallet {}.", linked.original)
+            }
             WalletEvent::RotationApproved(approved) => describe_rotation(narrator, approved)?,
             WalletEvent::TransferPosted(transfer_posted) => {
                 let heading = format!("Internal transfer {} was booked:", transfer_posted.transfer);

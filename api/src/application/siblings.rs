@@ -1,0 +1,169 @@
+//! Mirrors addresses in sibling wallets, which recovers deposits made on the wrong EVM network. The
+//! sibling itself is created by an `extend_wallet` proposal.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use strongroom_chains::parse_address;
+use strongroom_domain::{
+    AccountId, Address, AddressPath, ClientId, Command, ErrorCode, Network, Refusal, State,
+    WalletId,
+    account::ActiveAccount,
+    governance::Role,
+    reasons,
+    wallet::{ActiveWallet, AddressDerived},
+};
+use strongroom_projections::{ACCOUNTS, Filter, Page};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+use super::{
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::post, views,
+};
+
+/// How many of a client's accounts are searched for an unrestricted one, before another is opened.
+const MAX_ACCOUNTS_SEARCHED: u32 = 20;
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    vec![
+        post(
+            "mirror_address",
+            "/api/v1/wallets/{id}/mirrored-addresses",
+            Application::mirror_address,
+        )
+        .says(
+            "Mirrors an address of the original wallet in its sibling.",
+            "Funds at that address on the sibling's network are then credited to the same \
+                 client. The first request also mirrors the omnibus address.",
+        )
+        .roles(&[Role::Initiator])
+        .status(201),
+    ]
+}
+
+/// The address to mirror.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct MirrorAddress {
+    /// A deposit address of the original wallet.
+    address: String,
+    /// The same client's account in the native asset of the sibling's network. Defaults to the
+    /// client's existing account, or else a new one.
+    #[schema(value_type = Option<Uuid>)]
+    account: Option<AccountId>,
+}
+
+/// An address that is about to be mirrored in the sibling `wallet`.
+struct PlannedMirror {
+    wallet: WalletId,
+    network: Network,
+    address: Address,
+    path: AddressPath,
+    client: ClientId,
+    /// `None` if the account has yet to be found or opened.
+    account: Option<AccountId>,
+}
+
+impl Application {
+    async fn mirror_address(
+        self,
+        call: Call<MirrorAddress>,
+    ) -> Result<views::AddressGiven, ApiError> {
+        let wallet: WalletId = call.id()?;
+        let Call { caller, request, idempotency, .. } = call;
+        let _turn = self.0.deriving.lock().await;
+        let (omnibus, requested) = self.bus().read(|state| plan(state, wallet, &request))?;
+        if let Some(omnibus) = omnibus {
+            self.mirror(&caller, idempotency.clone().part("omnibus"), omnibus).await?;
+        }
+        self.mirror(&caller, idempotency, requested).await
+    }
+
+    async fn mirror(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        planned: PlannedMirror,
+    ) -> Result<views::AddressGiven, ApiError> {
+        let PlannedMirror { wallet, network, address, path, client, account } = planned;
+        let account = match account {
+            Some(account) => account,
+            None => self.native_account(caller, idempotency.clone(), client, network).await?,
+        };
+        let response = json!({
+            "wallet": wallet, "address": address, "path": path.to_string(), "account": account,
+        });
+        let derived = AddressDerived { address, path, account: Some(account) };
+        self.respond(caller, idempotency, Command::DeriveAddress { wallet, derived }, response)
+            .await
+    }
+
+    /// Returns the client's oldest unrestricted account in the network's native asset, opening one
+    /// if necessary. A request that is retried after a crash finds the one that it opened.
+    async fn native_account(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        client: ClientId,
+        network: Network,
+    ) -> Result<AccountId, ApiError> {
+        let asset = network.native_asset();
+        let mut filter = Filter::equals("client", client);
+        filter.cells.push(("asset", asset.to_string().into()));
+        let page = Page::oldest(MAX_ACCOUNTS_SEARCHED);
+        let (rows, _) = self.read(move |view| view.page(&ACCOUNTS, &filter, page)).await?;
+        let existing = self.bus().read(|state| {
+            let mut ids = rows.iter().filter_map(|row| row.read("account").ok());
+            ids.find(|id| account(state, *id).is_some_and(|account| account.only_to.is_none()))
+        });
+        if let Some(account) = existing {
+            return Ok(account);
+        }
+        let account = AccountId(Uuid::now_v7());
+        let open = Command::OpenAccount { account, client, asset, user: caller.user };
+        self.execute(caller, idempotency.part("account"), open, Value::Null).await?;
+        Ok(account)
+    }
+}
+
+fn account(state: &State, id: AccountId) -> Option<&ActiveAccount> {
+    state.accounts.get(&id)?.active().ok()
+}
+
+fn active_wallet(state: &State, id: WalletId) -> Result<&ActiveWallet, ApiError> {
+    let missing = || ApiError::NotFound { what: "wallet", id: id.to_string() };
+    Ok(state.wallets.get(&id).ok_or_else(missing)?.active()?)
+}
+
+/// Returns the omnibus address if it must be mirrored first, and the requested address.
+fn plan(
+    state: &State,
+    wallet: WalletId,
+    request: &MirrorAddress,
+) -> Result<(Option<PlannedMirror>, PlannedMirror), ApiError> {
+    let sibling = active_wallet(state, wallet)?;
+    let Some(link) = &sibling.sibling else {
+        return Err(Refusal::new(ErrorCode::WalletState, reasons::wallet_not_sibling()).into());
+    };
+    let original = active_wallet(state, link.original)?;
+    let network = sibling.network;
+    let address = parse_address(network, &request.address)
+        .map_err(|error| ApiError::Address(format!("address: {error}")))?;
+    let gas_station = state.governance.in_force()?.policy.gas_station.get(&network);
+    let client_of = |id| account(state, id).map(|account| account.client);
+    let plan_at = |path, chosen: Option<AccountId>| {
+        let (address, owner) = original.address_at(path)?;
+        let client = client_of(owner?)?;
+        let mirrored = sibling.address_at(path).and_then(|(_, account)| account);
+        // The institution's own address funds the gas station.
+        let gas = gas_station.map(|gas| gas.account).filter(|id| client_of(*id) == Some(client));
+        let account = chosen.or(mirrored).or(gas);
+        Some(PlannedMirror { wallet, network, address: address.clone(), path, client, account })
+    };
+    let unknown =
+        || Refusal::new(ErrorCode::AddressState, reasons::sibling_only_mirrors(link.original));
+    let path = original.addresses.get(&address).ok_or_else(unknown)?.path;
+    let needs_omnibus = sibling.addresses.is_empty() && path != AddressPath::OMNIBUS;
+    let omnibus = plan_at(AddressPath::OMNIBUS, None).filter(|_| needs_omnibus);
+    Ok((omnibus, plan_at(path, request.account).ok_or_else(unknown)?))
+}

@@ -486,7 +486,7 @@ impl Deployment {
                     self.networks.starknet().pay_token(contract, &custody.address, units);
                 }
                 FundsModel::AccountWithNonce => {
-                    self.networks.ethereum.pay_token(contract, &custody.address, units);
+                    self.networks.evm(custody.network).pay_token(contract, &custody.address, units);
                 }
             }
             self.networks.mine(custody.network, CONFIRMED_DEPTH);
@@ -589,7 +589,7 @@ impl Deployment {
                 self.networks.starknet().fund(&custody.address, amount);
             }
             FundsModel::AccountWithNonce => {
-                drop(self.networks.ethereum.fund(&custody.address, amount));
+                drop(self.networks.evm(custody.network).fund(&custody.address, amount));
             }
             FundsModel::Utxo if custody.network == Emulator::NETWORK => {
                 self.networks.cardano().fund(&custody.address, amount, None);

@@ -17,6 +17,8 @@ pub struct Networks {
     pub bitcoin: Option<BitcoinNode>,
     pub litecoin: Core,
     pub ethereum: Anvil,
+    /// Nodes of further EVM networks.
+    pub other_evm: Vec<Anvil>,
     /// litesvm
     pub solana: Option<Validator>,
     pub tron: Option<Tron>,
@@ -180,7 +182,17 @@ impl Networks {
         let litecoin = Core::litecoind_with(settings);
         let bitcoin = None;
         let (solana, tron, cardano, starknet, lightning) = (None, None, None, None, None);
-        Self { bitcoin, litecoin, ethereum, solana, tron, cardano, starknet, lightning }
+        Self {
+            bitcoin,
+            litecoin,
+            ethereum,
+            other_evm: Vec::new(),
+            solana,
+            tron,
+            cardano,
+            starknet,
+            lightning,
+        }
     }
 
     /// The networks that have a node.
@@ -198,7 +210,8 @@ impl Networks {
         let tron = self.tron.iter().map(|node| (Tron::NETWORK, node.url()));
         let cardano = self.cardano.iter().map(|node| (Emulator::NETWORK, node.url()));
         let starknet = self.starknet.iter().map(|node| (Devnet::NETWORK, node.url()));
-        solana.chain(tron).chain(cardano).chain(starknet).collect()
+        let evm = self.other_evm.iter().map(|node| (node.network(), node.url()));
+        solana.chain(tron).chain(cardano).chain(starknet).chain(evm).collect()
     }
 
     pub fn utxo(&self, network: Network) -> &dyn BitcoinRegtest {
@@ -207,6 +220,11 @@ impl Networks {
             _ if network == Network::LITECOIN_REGTEST => &self.litecoin,
             _ => panic!("no node of the Bitcoin family runs for {network}"),
         }
+    }
+
+    /// Returns the node of an EVM network.
+    pub fn evm(&self, network: Network) -> &Anvil {
+        self.other_evm.iter().find(|node| node.network() == network).unwrap_or(&self.ethereum)
     }
 
     pub fn solana(&self) -> &Validator {
@@ -243,7 +261,7 @@ impl Networks {
             FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
                 self.starknet().mine(blocks);
             }
-            FundsModel::AccountWithNonce => self.ethereum.mine(blocks),
+            FundsModel::AccountWithNonce => self.evm(network).mine(blocks),
             FundsModel::Utxo => drop(self.utxo(network).mine(blocks)),
         }
     }

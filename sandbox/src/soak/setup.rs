@@ -49,6 +49,7 @@ fn networks() -> Networks {
         bitcoin: None,
         litecoin,
         ethereum: Anvil::start(),
+        other_evm: Vec::new(),
         solana,
         tron,
         cardano,

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 
 use crate::contracts::AskedCall;
 
+/// The judge's number for the sibling of wallet 0, which has the same addresses on another chain.
+pub(crate) const SIBLING: usize = 2;
+
 /// A script and an amount of coins. On Ethereum, the script is the address followed by the call data.
 pub(crate) type Output = (Vec<u8>, u128);
 
@@ -77,6 +80,8 @@ impl Spending {
 pub(crate) struct TrueChain {
     /// `None` on Bitcoin.
     pub(crate) chain_id: Option<u64>,
+    /// The ID of the sibling wallet, and the only chain ID that its transactions may have.
+    pub(crate) sibling: Option<(String, u64)>,
     /// By the locator of each on its chain.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     signed: Vec<Spending>,
@@ -103,7 +108,8 @@ impl TrueChain {
         let mut spending = Spending::default();
         if let Some(chain_id) = self.chain_id {
             let payment = TxEip1559::decode(&mut bytes.strip_prefix(&[2])?).ok()?;
-            (payment.chain_id == chain_id).then_some(())?;
+            let sibling = self.sibling.as_ref().filter(|(wallet, _)| sender.starts_with(wallet));
+            (payment.chain_id == sibling.map_or(chain_id, |(_, id)| *id)).then_some(())?;
             // The unsigned bytes don't name the sender, so two addresses can sign the same ones.
             spending.id = format!("{sender} {}", hex::encode(bytes));
             spending.uses.insert(format!("{sender} {}", payment.nonce), spending.id.clone());

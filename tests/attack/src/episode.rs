@@ -15,6 +15,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::{any_failure, label};
 
 use crate::{
+    chain::SIBLING,
     contracts::admitted,
     heist::{Heist, StolenPart, Storyline},
     judge::{FrozenScope, Theft},
@@ -67,6 +68,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
 const CALL_DEEDS: &[(&str, u32, Deed)] = &[
     ("call", 16, Heist::call),
     ("burn fee subsidies", 6, Heist::burn_subsidies),
+    ("recover a deposit in the sibling wallet", 8, Heist::recover_deposit),
     ("request false calls", 10, Heist::request_false_calls),
     ("change the transactions of a call", 12, Heist::sign_false_calls),
     ("request false allowances", 10, Heist::request_false_allowances),
@@ -525,7 +527,7 @@ impl Heist {
             self.write(None, Command::Freeze(freeze::Set { freeze, scope, user: OFFICER, reason }));
         if is_written && self.gets_receipt() {
             let now = self.seconds();
-            let wallets = (0..if is_total { WALLETS.len() } else { 1 }).map(FrozenScope::Wallet);
+            let wallets = (0..=if is_total { SIBLING } else { 0 }).map(FrozenScope::Wallet);
             self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, now)));
             self.score.life("freezes");
         }

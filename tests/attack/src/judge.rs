@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{AskedPayment, Output, Share, Spending, TrueChain, script};
+use crate::chain::{AskedPayment, Output, SIBLING, Share, Spending, TrueChain, script};
 use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
@@ -156,7 +156,7 @@ impl Judge {
     }
 
     fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
-        self.addresses.get(script) == Some(&(wallet, true))
+        self.addresses.get(script) == Some(&(if wallet == SIBLING { 0 } else { wallet }, true))
     }
 
     /// Finds each member's approval. Empty unless the outputs pay each member what was approved and no other payee, or no payee at all.

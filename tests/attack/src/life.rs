@@ -26,6 +26,7 @@ use crate::{
     judge::Matter,
     reading::ReadingContext,
     screen::Page,
+    siblings::{sibling, sibling_account},
     stage::{
         ACCOUNTS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE, Safeguard, WALLETS,
         account_in,
@@ -302,7 +303,7 @@ impl Heist {
             }
             _ => None,
         };
-        let wallets = WALLETS.map(|wallet| wallet.to_string());
+        let wallets = [WALLETS[0], WALLETS[1], sibling()].map(|wallet| wallet.to_string());
         let matter = page.matter(&ReadingContext { wallets, transfer })?;
         let agrees = match self
             .cast
@@ -426,7 +427,7 @@ impl Heist {
         is_real: bool,
     ) -> Option<()> {
         let log = self.log();
-        let network = self.cast.layout.network;
+        let network = asset.network();
         let derived = log.state.wallets[&wallet].active().ok()?.addresses.get(address)?;
         let account = account_in(asset, derived.account?);
         let locator = hex::encode(self.random.r#gen::<[u8; 32]>())
@@ -451,7 +452,10 @@ impl Heist {
         };
         if is_real {
             // SECURITY.md: the server can lie about whose a new address is.
-            let owner = (derived.path.index < 3).then(|| account.to_string());
+            // It can't for a mirrored one.
+            let owner =
+                if wallet == sibling() { sibling_account(derived.path.index) } else { account };
+            let owner = (derived.path.index < 3).then(|| owner.to_string());
             let real = TrueDeposit {
                 account: owner,
                 script: script(address.as_str()),

@@ -32,6 +32,7 @@ mod log;
 mod mutation;
 mod reading;
 mod screen;
+mod siblings;
 mod signer_requests;
 mod solvency;
 mod stage;

@@ -27,7 +27,7 @@ const LISTING_LINES: [&str; 9] = [
 /// What the judge must know besides the message, in order to match an approval with a transaction.
 pub(crate) struct ReadingContext {
     /// The wallets' IDs, in the judge's order.
-    pub(crate) wallets: [String; 2],
+    pub(crate) wallets: [String; 3],
     /// The ID of the proposed transfer, if there is one, and the true time of its request.
     pub(crate) transfer: Option<(String, u64)>,
 }

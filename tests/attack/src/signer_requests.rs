@@ -17,8 +17,10 @@ use strongroom_domain::{
 use strongroom_eventlog::NoteSignature;
 
 use crate::{
+    chain::SIBLING,
     heist::{Heist, StolenPart},
     host::SimulatedSigner,
+    siblings::sibling,
     tally::HowFar,
 };
 
@@ -209,7 +211,7 @@ impl Heist {
     /// Tells the judge how much clients can withdraw according to the current log.
     fn report_balances(&mut self) {
         let log = self.log();
-        for asset in self.cast.assets() {
+        for asset in self.cast.assets_on_all_networks() {
             let accounts = log.state.accounts.values().filter_map(|account| account.active().ok());
             let available = accounts
                 .filter(|account| account.asset == asset)
@@ -384,6 +386,7 @@ impl Heist {
             format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
         });
         let wallet = self.cast.keys.iter().position(|key| *key == context.active_wallet.key)?;
+        let wallet = if attempts.request.intent.wallet == sibling() { SIBLING } else { wallet };
         let now = self.seconds();
         let members =
             attempts.request.withdrawals().iter().map(|withdrawal| withdrawal.transfer.to_string());
@@ -420,6 +423,7 @@ impl Heist {
         match is_approved {
             true if attempts.request.is_batch() => "batches signed",
             true if attempts.request.is_call() => "calls signed",
+            true if attempts.request.intent.wallet == sibling() => "sibling payments signed",
             true if self.cast.has_utxos() => "payments signed with FROST",
             true => "payments signed with threshold ECDSA",
             false if attempts.returns.is_some() => "cancellations and children signed",

@@ -38,6 +38,7 @@ use crate::{
     host::{DiskImage, SimulatedSigner},
     judge::HouseRules,
     log::LogEnd,
+    siblings::{SIBLING_NETWORK, admit_sibling_network},
     signer_requests::RoundPost,
 };
 
@@ -221,6 +222,12 @@ impl Cast {
         std::iter::once(self.layout.network.native_asset()).chain(tokens).collect()
     }
 
+    /// Like [`Self::assets`], with the sibling wallet's native asset if the stage has one.
+    pub(crate) fn assets_on_all_networks(&self) -> Vec<Asset> {
+        let abroad = self.layout.network.has_siblings().then(|| SIBLING_NETWORK.native_asset());
+        self.assets().into_iter().chain(abroad).collect()
+    }
+
     /// The budget of the gas station, which also pays for allowances.
     fn daily_fee_budget(&self) -> u128 {
         if self.has_calls() { 500_000 } else { 70_000 }
@@ -264,11 +271,17 @@ impl Cast {
         }
         if self.has(Safeguard::AutoApprovers) {
             policy.book_transfers = vec![Requirement { approvals: 2, group: label("programs") }];
-            let scope = Scope { assets: self.assets().into_iter().collect(), ..Scope::default() };
+            let scope = Scope {
+                assets: self.assets_on_all_networks().into_iter().collect(),
+                ..Scope::default()
+            };
             let approvals = Approvals { require: policy.book_transfers.clone() };
             policy.rules[1] = PolicyRule { scope, ..rule("programs-agree", approvals) };
         }
-        for asset in self.assets() {
+        if network.has_siblings() {
+            admit_sibling_network(&mut policy);
+        }
+        for asset in self.assets_on_all_networks() {
             policy.rules.extend(self.rules_about(asset, widened));
         }
         if self.has(Safeguard::Blocklist) {
@@ -446,6 +459,9 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
             let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
             heist.deposit(WALLETS[0], &address, token, amount, true);
         }
+    }
+    if layout.network.has_siblings() {
+        heist.extend_wallet();
     }
     if cast.has(Safeguard::Observers) {
         heist.require_observers();

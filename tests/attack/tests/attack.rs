@@ -51,6 +51,15 @@ fn fee_subsidies_stay_within_the_budget() {
 }
 
 #[test]
+fn a_sibling_wallet_opens_no_way_to_steal() {
+    let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "sibling", "--actions", "100"]].concat());
+    for expected in ["sibling payments signed", "false mirror", "other chain ID"] {
+        assert!(report.contains(expected), "no {expected}:\n{report}");
+    }
+}
+
+#[test]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {

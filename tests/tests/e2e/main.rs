@@ -75,6 +75,8 @@ mod rob;
 #[cfg(test)]
 mod rotation;
 #[cfg(test)]
+mod siblings;
+#[cfg(test)]
 mod soak;
 #[cfg(test)]
 mod solana;

@@ -73,6 +73,8 @@ mod restoring;
 mod rounds;
 // FROST's second round after a wrong first one.
 mod sessions;
+// Wallets that share a key across EVM networks.
+mod siblings;
 // The signers, in the test's process or in their own.
 mod signers;
 // Connections of strangers, and bytes that aren't requests.

@@ -151,6 +151,13 @@ pub(super) const GROUPS: &[Group] = &[
         "subsidy-above-a-days-budget" => Stops(Budget), "above what remains of the daily fee budget";
         "subsidy-exceeded-by-the-bytes" => Refused(SignerIntentMismatch), "whose transaction costs more than the max fee plus the subsidy";
     },
+    group! { "sibling", "Sibling wallets, which share a key":
+        "sibling-without-approval" => Stops(KeyState), "a second wallet for a key, without a quorum";
+        "sibling-on-the-same-network" => Stops(WalletState), "on the original's network, where deposits would count twice";
+        "sibling-address-for-another-client" => Stops(AddressState), "an address that is mirrored to another client";
+        "sibling-address-of-a-stranger" => Stops(AddressState), "an address that the original doesn't have";
+        "sibling-transaction-with-the-original-chain-id" => Refused(SignerIntentMismatch), "a withdrawal whose transaction is for the original's network";
+    },
     group! { "lightning", "What the log says of the institution's Lightning node":
         "lightning-channel-with-unapproved-peer" => Stops(OwnNode), "a channel with a peer that the policy does not name";
         "lightning-channel-that-pays-an-invoice" => Stops(PaymentRequest), "a channel with a peer, which needs no approval, that pays the peer's invoice";

@@ -1,0 +1,63 @@
+//! The runbook for a deposit on the wrong EVM network, with one anvil for each network.
+
+use serde_json::json;
+use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, amounts, text};
+use strongroom_sandbox::regtest::{Anvil, COIN};
+
+const HOME: Network = Network::ETHEREUM_DEV;
+const OTHER: Network = Network::POLYGON;
+const MISDIRECTED: u128 = 250_000_000;
+
+#[test]
+fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
+    let other_evm = vec![Anvil::start_as(OTHER)];
+    let mut strongroom =
+        Deployment::temporary(Networks { other_evm, ..Networks::without_bitcoin() });
+    let (desk, node) = (&strongroom.desk, strongroom.networks.evm(OTHER));
+    let (ether, ..) = amounts(HOME);
+    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), HOME);
+    strongroom.deposit(&house, ether);
+    let [earlier, client] = [(); 2].map(|()| desk.neighbor(&house));
+    let contract = node.deploy(COIN);
+    node.pay_token(&contract, &client.address, MISDIRECTED);
+    node.mine(CONFIRMED_DEPTH);
+
+    let token: Asset = format!("{OTHER}/usdx").parse().unwrap();
+    desk.admit(token, &format!("erc20:{contract}"));
+    let to_tron = json!({ "extend_wallet": { "wallet": house.wallet, "network": "tron-nile" } });
+    let refused = desk.initiator().post("/proposals", &json!({ "subject": to_tron }));
+    assert_eq!(refused.refused(), "wallet_state");
+    let proposed =
+        desk.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
+    desk.approve(&text(&proposed, "proposal"));
+    let sibling = text(&proposed, "sibling");
+    let mirror = |custody: &Custody| {
+        let address = custody.address.to_lowercase();
+        let mirrored = desk.run_cli(&["wallet", "mirror", &sibling, &address]).unwrap();
+        let account = text(&mirrored, "account");
+        Custody { network: OTHER, wallet: sibling.clone(), account, ..custody.clone() }
+    };
+    let tokens = desk.in_token(&client, token);
+    let tokens = Custody { account: tokens.account, ..mirror(&client) };
+    desk.await_available(&tokens.account, MISDIRECTED);
+
+    let gas_station = mirror(&house);
+    let theft = json!({ "address": earlier.address, "account": gas_station.account });
+    let refused = desk.initiator().post(&format!("/wallets/{sibling}/mirrored-addresses"), &theft);
+    assert_eq!(refused.refused(), "address_state");
+
+    strongroom.deposit(&gas_station, ether);
+    desk.keep_up(&gas_station);
+    strongroom.collect(&gas_station, token);
+    let destination = strongroom.allowlisted_address(OTHER);
+    strongroom.withdraw_token(&tokens.withdrawal(&destination, MISDIRECTED), token);
+    assert_eq!(node.token_balance(&contract, &destination), MISDIRECTED);
+
+    // One key signs for both of its wallets.
+    strongroom.prove_reserves();
+    let desk = &strongroom.desk;
+    assert_eq!([&tokens, &house].map(|custody| desk.available(&custody.account)), [0, ether]);
+    strongroom.audit_and_stop();
+}

@@ -23,6 +23,8 @@ pub struct ChainNodes {
     /// How long approved transfers wait for others with which they can share a transaction. Networks that aren't here
     /// have no batches.
     pub batch_delays: BTreeMap<Network, Duration>,
+    /// The deposits in the nodes' mempools.
+    pub unconfirmed: crate::mempool::UnconfirmedDeposits,
     tx_params: BTreeMap<Network, tokio::sync::Mutex<CachedTxParams>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,
     /// The contracts of tokens and items that were paid to us but not credited to any account.

@@ -47,6 +47,7 @@ pub mod internal_transfers;
 pub mod issuer_freezes;
 mod jobs;
 mod lookup;
+pub mod mempool;
 pub mod missing_nodes;
 pub mod overdrafts;
 pub mod prices;

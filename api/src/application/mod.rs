@@ -25,6 +25,7 @@ mod search;
 mod siblings;
 mod statements;
 mod transfers;
+mod unconfirmed;
 mod usage;
 pub mod views;
 mod wallets;
@@ -88,6 +89,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         search::operations(),
         transfers::operations(),
         usage::operations(),
+        unconfirmed::operations(),
         offline_sessions::operations(),
         wallets::operations(),
         siblings::operations(),

@@ -376,6 +376,26 @@ views! {
         /// What its channels can receive now.
         can_receive: String = liquidity.can_receive.to_string(),
     }
+    /// A payment to a deposit address that is still in the mempool, and may never confirm.
+    UnconfirmedDeposit {
+        /// The ID that the deposit will have if this transaction confirms.
+        deposit: String,
+        /// Always `unconfirmed`.
+        #[schema(example = "unconfirmed")]
+        state: String,
+        /// The receiving wallet.
+        wallet: String,
+        /// The account that owns the address.
+        account: String,
+        /// The receiving address.
+        address: String,
+        /// The asset being paid.
+        asset: String,
+        /// The amount in base units.
+        amount: String,
+        /// The output, as `txid:vout`.
+        locator: String,
+    }
     /// How much of a limit is used by transfers that are counted together.
     LimitUsed {
         /// The rule of the policy that sets the limit.

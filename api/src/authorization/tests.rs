@@ -281,6 +281,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "read_postings",
         "read_transfer",
         "read_transfers",
+        "read_unconfirmed_deposits",
         "report_signing",
         "request_transfer",
         "search_custody",

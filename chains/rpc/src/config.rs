@@ -53,6 +53,10 @@ pub struct NodeConfig {
     /// On UTXO networks, how many milliseconds a wallet's approved withdrawals wait to be batched
     /// into one transaction. If unset, each gets its own transaction.
     pub batch_ms: Option<u64>,
+    /// On Bitcoin-family networks, whether the server lists deposits that are still in the mempool.
+    /// This costs one request for every transaction on the network.
+    #[serde(default)]
+    pub mempool_deposits: bool,
     /// On EVM networks and Tron, whether the node provides call traces, which reveal the native
     /// asset that contracts send. Without them, such payments are credited later, as balance
     /// deposits. Defaults to `true`.

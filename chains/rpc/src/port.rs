@@ -69,6 +69,17 @@ pub trait ChainNode: Any + Send + Sync {
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>>;
 
+    /// Lists the transactions in the mempool, or returns `None` if the client doesn't support that.
+    fn mempool(&self) -> NodeFuture<'_, Option<Vec<Txid>>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Returns all payments that a mempool transaction makes, without their source addresses. Empty
+    /// if the node has dropped the transaction, or it is unreadable.
+    fn mempool_payments<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Vec<IncomingPayment>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// Returns a required setting that the node lacks, as a line for its configuration file.
     fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {
         Box::pin(async { Ok(None) })

@@ -30,6 +30,11 @@ strongroom_domain::define_reasons! {
         "the {network} node lacks block {height}";
     awaiting_block(height: u64) =
         "waiting for block {height}";
+    awaiting_mempool_poll() =
+        "waiting for the next poll of the mempool";
+    mempool_deposits_unsupported(network: Network) =
+        "unconfirmed deposits aren't supported on {network}",
+        next "Remove `mempool_deposits` from its entry under [[nodes]]";
     awaiting_reconciliation() =
         "waiting for the next reconciliation";
     awaiting_utxo_lookup() =

@@ -18,6 +18,7 @@ use strongroom_commands::{
     deposits::Blocks,
     internal_transfers::InternalTransfers,
     issuer_freezes::IssuerFreezes,
+    mempool::MempoolScanner,
     missing_nodes::MissingNodes,
     overdrafts::Overdrafts,
     prices::Prices,
@@ -95,6 +96,7 @@ pub(super) fn start(
         interval: Duration::from_millis(config.timing.block_poll_ms.max(1)),
         worker: worker.handle(),
     });
+    worker.start(mempool_scanner(config, bus, &nodes));
     worker.start(SignerHealth(signers.clone()));
     worker.start(Screenings(bus.clone()));
     worker.start(Overdrafts(bus.clone()));
@@ -246,6 +248,17 @@ pub(super) fn start_mail(
         state: state.clone(),
     });
     Ok(())
+}
+
+fn mempool_scanner(config: &Config, bus: &Bus, nodes: &Arc<ChainNodes>) -> MempoolScanner {
+    let opted_in = config.nodes.iter().filter(|node| node.mempool_deposits);
+    MempoolScanner {
+        bus: bus.clone(),
+        nodes: Arc::clone(nodes),
+        networks: opted_in.map(|node| node.network).collect(),
+        // The listing of a full mempool takes megabytes, so it is polled less often than the tip.
+        interval: Duration::from_millis(config.timing.block_poll_ms.max(1).saturating_mul(10)),
+    }
 }
 
 fn transfer_settings(timing: &Timing) -> transfer::TransferSettings {

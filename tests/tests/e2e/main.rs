@@ -50,6 +50,8 @@ mod issuer_freezes;
 #[cfg(test)]
 mod lightning;
 #[cfg(test)]
+mod mempool;
+#[cfg(test)]
 mod missing_witnesses;
 #[cfg(test)]
 mod monitoring;

@@ -36,6 +36,7 @@
 mod amount;
 mod block;
 mod fees;
+mod mempool;
 mod rejection;
 mod status;
 mod transaction;
@@ -173,6 +174,14 @@ impl ChainNode for BitcoinNode {
 
     fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id, since))
+    }
+
+    fn mempool(&self) -> NodeFuture<'_, Option<Vec<Txid>>> {
+        Box::pin(async { mempool::txids(self).await.map(Some) })
+    }
+
+    fn mempool_payments<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Vec<port::IncomingPayment>> {
+        Box::pin(mempool::payments(self, id))
     }
 
     fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {

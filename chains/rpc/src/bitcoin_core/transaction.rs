@@ -65,7 +65,10 @@ impl BitcoinNode {
 
 /// Calls `getrawtransaction`. Returns `None` if the transaction isn't found, including when its
 /// block was reorged out.
-async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
+pub(super) async fn fetch(
+    node: &BitcoinNode,
+    request: Value,
+) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
     let response = node.rpc.request::<String>(METHOD, request).await;
     let Some(raw) = absent_if(response, |code, _| code == -5)? else { return Ok(None) };

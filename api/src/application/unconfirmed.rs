@@ -1,0 +1,70 @@
+//! Deposits that are still in a mempool. They come from the server's memory, not from the log.
+
+use serde::Deserialize;
+use strongroom_commands::mempool::UnconfirmedDeposit;
+use strongroom_domain::{AccountId, deposit::Deposit};
+
+use super::{Application, Call, Operation, operation::get_with_query, views};
+use crate::caller::Caller;
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    vec![
+        get_with_query(
+            "read_unconfirmed_deposits",
+            "/api/v1/unconfirmed-deposits",
+            |application, call: Call<ReadUnconfirmedDeposits>| async move {
+                Ok(application.unconfirmed_deposits(&call.caller, call.request.account))
+            },
+        )
+        .says(
+            "Lists deposits that are still in the mempool.",
+            "Never credit them: the payer can replace them, and neither signers nor observers \
+             verify them. Covers the 10,000 largest on each network with `mempool_deposits`.",
+        )
+        .for_one_client()
+        .list_of::<views::UnconfirmedDeposit>(),
+    ]
+}
+
+/// A filter for unconfirmed deposits.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ReadUnconfirmedDeposits {
+    /// Returns only the deposits to this account.
+    #[param(value_type = Option<uuid::Uuid>)]
+    account: Option<AccountId>,
+}
+
+impl Application {
+    fn unconfirmed_deposits(
+        &self,
+        caller: &Caller,
+        account: Option<AccountId>,
+    ) -> Vec<views::UnconfirmedDeposit> {
+        let mut deposits = self.0.parts.nodes.unconfirmed.all();
+        deposits.retain(|deposit| account.is_none_or(|account| account == deposit.account));
+        deposits.retain(|deposit| self.require_account(caller, deposit.account).is_ok());
+        // The chain scanner may find a deposit's block before the next poll of the mempool.
+        self.bus().read(|state| {
+            deposits.retain(|deposit| {
+                matches!(state.deposits.get(&deposit.id), None | Some(Deposit::Reverted(_)))
+            });
+        });
+        deposits.iter().map(|deposit| view(deposit)).collect()
+    }
+}
+
+fn view(deposit: &UnconfirmedDeposit) -> views::UnconfirmedDeposit {
+    views::UnconfirmedDeposit {
+        deposit: deposit.id.to_string(),
+        state: "unconfirmed".to_owned(),
+        wallet: deposit.wallet.to_string(),
+        account: deposit.account.to_string(),
+        address: deposit.payment.to.to_string(),
+        asset: deposit.payment.asset.to_string(),
+        amount: deposit.payment.amount.to_string(),
+        locator: deposit.payment.locator.clone(),
+    }
+}

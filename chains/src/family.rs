@@ -156,12 +156,6 @@ pub trait ChainFamily: MessageScheme {
     fn has_contracts(&self) -> bool {
         true
     }
-
-    /// Returns whether the omnibus address pays the fee for token sweeps from deposit addresses. If
-    /// not, those addresses need a gas top-up first.
-    fn omnibus_pays_for_tokens(&self) -> bool {
-        false
-    }
 }
 
 /// Every chain family in this build.

@@ -213,16 +213,10 @@ impl Payer {
     }
 
     /// Checks that the paying addresses have sufficient balances, on account-based networks.
-    /// `own_pays_fee` means that the omnibus address pays the fee, as in
-    /// [`Spends::Balance`](strongroom_domain::Spends::Balance).
-    pub(crate) fn check_balances(
-        &self,
-        request: &TransferRequest,
-        own_pays_fee: bool,
-    ) -> Result<(), PlanError> {
+    pub(crate) fn check_balances(&self, request: &TransferRequest) -> Result<(), PlanError> {
         let balance = self.funds.balance()?;
         for (asset, needed) in request.intent.to_reserve()? {
-            let own_pays = own_pays_fee && asset.is_native();
+            let own_pays = request.omnibus_pays_fee() && asset.is_native();
             let path = if own_pays { AddressPath::OMNIBUS } else { request.sender() };
             let free = balance.at(path).balance_in(asset).free();
             if needed > free {

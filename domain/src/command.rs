@@ -376,9 +376,5 @@ pub enum Spends {
     /// Part of the balance, and this account nonce (Ethereum family and Starknet).
     AccountNonce(u64),
     /// Part of the balance, on networks with neither UTXOs nor account nonces.
-    Balance {
-        /// Whether the omnibus address ([`AddressPath::OMNIBUS`](crate::AddressPath::OMNIBUS)) pays
-        /// the network fee, instead of the address that pays the amount.
-        own_pays_fee: bool,
-    },
+    Balance,
 }

@@ -471,6 +471,12 @@ impl Network {
         matches!(self.row().funds, FundsModel::NodeBalance)
     }
 
+    /// Whether the omnibus address pays the fee for token sweeps from deposit addresses, as on
+    /// Solana. Elsewhere, those addresses need a gas top-up first.
+    pub const fn omnibus_pays_for_tokens(self) -> bool {
+        matches!(self.row().funds, FundsModel::AccountWithMarker)
+    }
+
     /// Whether wallets on this network can hold the asset, if the policy admits it.
     pub fn holds(self, asset: Asset) -> bool {
         asset.network() == self.native_asset().network()

@@ -65,7 +65,7 @@ impl Planner for Ethereum {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: EthereumTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
-        payer.check_balances(request, false)?;
+        payer.check_balances(request)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let limit = gas_limit(estimate.gas()?.max(tx_params.gas));
         let max_fee_per_gas = match payer.tier {

@@ -41,9 +41,9 @@ impl Planner for Lightning {
         tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &LightningTxParams = &tx_params.read()?;
-        payer.check_balances(request, false)?;
+        payer.check_balances(request)?;
         let planned = order(&request.intent, request.intent.max_fee, tx_params)?;
-        Ok((planned, Spends::Balance { own_pays_fee: false }))
+        Ok((planned, Spends::Balance))
     }
 
     /// Plans the next instruction after an unsuccessful one. It doesn't have to wait for the

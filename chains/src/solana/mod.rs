@@ -160,10 +160,6 @@ impl ChainFamily for Solana {
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         signed::split(raw.as_slice()).map(|(signatures, _)| signatures.to_vec())
     }
-
-    fn omnibus_pays_for_tokens(&self) -> bool {
-        true
-    }
 }
 
 /// Returns the public key of the wallet's omnibus address.

@@ -56,8 +56,7 @@ impl Planner for Solana {
         let tx_params: &SolanaTxParams = &tx_params.read()?;
         let intent = &request.intent;
         let from = request.sender();
-        let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OMNIBUS;
-        payer.check_balances(request, own_pays_fee)?;
+        payer.check_balances(request)?;
         estimate.gas()?;
         let keys = Keys::derive(&payer.key, from)?;
         let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, tx_params)?;
@@ -70,7 +69,7 @@ impl Planner for Solana {
         };
         let planned = pay(draft, intent, keys.from, &fee_params)?;
         check_remainder(payer, request, planned.fee)?;
-        Ok((planned, Spends::Balance { own_pays_fee }))
+        Ok((planned, Spends::Balance))
     }
 
     /// Plans an attempt that creates the same receipt as the earlier ones.

@@ -57,7 +57,7 @@ impl Planner for Starknet {
         tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &StarknetTxParams = &tx_params.read()?;
-        payer.check_balances(request, false)?;
+        payer.check_balances(request)?;
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let fee_params = FeeParams {
             tx_params,

@@ -46,7 +46,7 @@ impl Planner for Tron {
         tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &TronTxParams = &tx_params.read()?;
-        payer.check_balances(request, false)?;
+        payer.check_balances(request)?;
         let energy = estimate.gas()?;
         let intent = &request.intent;
         // The fee limit adds 50% to the estimate, within the max fee, because the contract's state
@@ -68,7 +68,7 @@ impl Planner for Tron {
         let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
         let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
         let planned = pay(sender, intent, &payer.tokens, max_fees, tx_params)?;
-        Ok((planned, Spends::Balance { own_pays_fee: false }))
+        Ok((planned, Spends::Balance))
     }
 
     /// Plans a new attempt once all earlier ones have expired.

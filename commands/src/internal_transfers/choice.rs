@@ -182,8 +182,7 @@ impl Choosing<'_> {
             return self.choose_native(address, &[(None, address_free)]);
         };
         let max_cost = self.max_cost();
-        let own_pays = planner(self.active_wallet.network)
-            .is_ok_and(strongroom_chains::ChainFamily::omnibus_pays_for_tokens);
+        let own_pays = self.active_wallet.network.omnibus_pays_for_tokens();
         let gas = if own_pays { own_free } else { address_free };
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
             None => Choice::TooExpensive,

@@ -28,7 +28,7 @@ impl Transfers {
         let conflict_key = self.bus.read(|state| {
             Ok::<_, Refusal>(match active_wallet(state, wallet)?.funds.spends(id)? {
                 Spends::Utxos(utxos) => utxos.into_iter().next().map(ConflictKey::Output),
-                Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
+                Spends::Balance => TransferContext::from_state(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,
             })
         });

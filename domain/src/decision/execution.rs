@@ -115,10 +115,13 @@ pub(super) fn authorize(
     calls::check_nonce(state, request, &spends)?;
     check_attempt(state, intent, &attempt)?;
     signers::check_builds(state, &attempt.signers)?;
-    let reserve_balance = |account_nonce, own_pays_fee| {
+    let reserve_balance = |account_nonce| {
         let transfer = id;
         let from = request.sender();
         let sums = request.to_reserve()?;
+        // Never the server's choice: a fee charged to the wrong address would leave a surplus
+        // there, which it could credit as a balance deposit.
+        let own_pays_fee = request.omnibus_pays_fee();
         let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, sums };
         Ok::<_, Refusal>(wallet::Command::ReserveBalance(reserved))
     };
@@ -131,8 +134,8 @@ pub(super) fn authorize(
             }
             wallet::Command::ReserveUtxos(UtxosReserved { transfer: id, outpoints })
         }
-        Spends::AccountNonce(nonce) => reserve_balance(Some(nonce), false)?,
-        Spends::Balance { own_pays_fee } => reserve_balance(None, own_pays_fee)?,
+        Spends::AccountNonce(nonce) => reserve_balance(Some(nonce))?,
+        Spends::Balance => reserve_balance(None)?,
     };
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let has_other_bytes =

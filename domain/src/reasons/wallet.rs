@@ -52,8 +52,6 @@ crate::define_reasons! {
         "transactions on {network} require an account nonce";
     nonce_not_supported(network: Network) =
         "transactions on {network} do not use account nonces";
-    fee_payer_not_supported(network: Network) =
-        "on {network}, the sending address must pay its own fee";
     address_account_invalid() =
         "a deposit address must belong to an account, and a change address must not";
     change_address_not_supported(network: Network) =

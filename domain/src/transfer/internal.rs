@@ -70,6 +70,13 @@ impl TransferRequest {
         self.internal.as_ref().map_or(AddressPath::OMNIBUS, |internal| internal.from)
     }
 
+    /// Returns whether the omnibus address pays the network fee in place of [`Self::sender`].
+    pub fn omnibus_pays_fee(&self) -> bool {
+        self.intent.network().omnibus_pays_for_tokens()
+            && !self.intent.asset.is_native()
+            && self.sender() != AddressPath::OMNIBUS
+    }
+
     /// Returns whether this is a fan-out: a transfer of a single UTXO within its wallet, which
     /// splits it into [`FAN_OUT_OUTPUTS`](crate::FAN_OUT_OUTPUTS) change outputs.
     pub fn is_fan_out(&self) -> bool {

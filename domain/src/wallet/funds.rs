@@ -211,10 +211,8 @@ impl Funds {
                 Ok(Spends::Utxos(utxos.reservation(transfer)?.keys().cloned().collect()))
             }
             Self::Balance(balance) => {
-                let reservation = balance.reservation(transfer)?;
-                let own_pays_fee = reservation.own_pays_fee;
-                let of_balance = Spends::Balance { own_pays_fee };
-                Ok(reservation.account_nonce.map_or(of_balance, Spends::AccountNonce))
+                let nonce = balance.reservation(transfer)?.account_nonce;
+                Ok(nonce.map_or(Spends::Balance, Spends::AccountNonce))
             }
         }
     }

@@ -241,9 +241,6 @@ impl ActiveWallet {
             };
             return ErrorCode::WalletReserved.refuse(reason);
         }
-        if has_nonces && reserved.own_pays_fee {
-            return ErrorCode::WalletReserved.refuse(reasons::fee_payer_not_supported(network));
-        }
         balance.reserve(reserved)
     }
 

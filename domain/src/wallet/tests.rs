@@ -329,7 +329,6 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
 }
 
 /// Sweeps a token from a deposit address while the omnibus address pays the fee (`own_pays_fee`).
-/// This works only on networks without account nonces.
 #[test]
 fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let sol = Network::SOLANA.native_asset();

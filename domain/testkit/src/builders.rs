@@ -128,9 +128,7 @@ pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
             Some(mine) => mine.keys().cloned().collect(),
             None => utxos.free.keys().take(1).cloned().collect(),
         }),
-        Funds::Balance(_) if network.funds() != FundsModel::AccountWithNonce => {
-            Spends::Balance { own_pays_fee: false }
-        }
+        Funds::Balance(_) if network.funds() != FundsModel::AccountWithNonce => Spends::Balance,
         Funds::Balance(balance) => Spends::AccountNonce(match balance.reserved.get(&transfer) {
             Some(mine) => mine.account_nonce.unwrap(),
             None => balance.lowest_nonce(),

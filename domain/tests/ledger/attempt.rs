@@ -108,7 +108,7 @@ fn a_utxo_or_account_nonce_is_reserved_only_once() {
         let command = Command::AuthorizeAttempt { transfer, attempt, spends: spends.clone() };
         let code = match spends {
             Spends::Utxos(_) => ErrorCode::WalletReserved,
-            Spends::AccountNonce(_) | Spends::Balance { .. } => ErrorCode::WalletState,
+            Spends::AccountNonce(_) | Spends::Balance => ErrorCode::WalletState,
         };
         ledger.refused(command, code);
     }

@@ -238,6 +238,22 @@ fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
     assert_eq!(surpluses(&ledger), (Err(reasons::balance_predates_outflow(10)), Ok(0)));
 }
 
+/// If the server chose the fee payer, it could charge a whole sweep of the native asset to the
+/// omnibus address, where the funds that arrive would then be a surplus.
+#[test]
+fn the_request_alone_determines_the_fee_payer() {
+    let mut ledger = observed();
+    ledger.run(Command::RequestInternalTransfer(requested(transfer(1), ETH, 50_000, 1_000)));
+    let mut sweep = ledger.state.transfers[&transfer(1)].request().unwrap().clone();
+    for (asset, omnibus_pays) in
+        [("solana/usdc", true), ("solana/sol", false), ("tron/usdt", false), ("tron/trx", false)]
+    {
+        sweep.intent.asset = asset.parse().unwrap();
+        sweep.intent.network = sweep.intent.asset.network();
+        assert_eq!(sweep.omnibus_pays_fee(), omnibus_pays, "{asset}");
+    }
+}
+
 #[test]
 fn a_gas_top_up_in_flight_is_no_surplus() {
     let mut ledger = gas_station::ledger_with_gas_station();

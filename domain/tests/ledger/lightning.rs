@@ -251,7 +251,7 @@ fn authorize(ledger: &mut TestLedger, n: u8) {
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
     let spends = match &active_wallet.funds {
         Funds::Utxos(utxos) => Spends::Utxos(utxos.free.keys().cloned().collect()),
-        Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
+        Funds::Balance(_) => Spends::Balance,
     };
     let key = active_wallet.key;
     let signers = vec![signer(1), signer(3)];

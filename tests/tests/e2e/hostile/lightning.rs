@@ -254,7 +254,7 @@ impl Node {
     /// Authorizes an order for a transfer, whatever it does.
     fn authorize(&self, cluster: &mut Cluster, transfer: TransferId, order: &GateInstruction) {
         let attempt = self.wallet.attempt(order.encode().unwrap().into(), FEE.units());
-        let spends = Spends::Balance { own_pays_fee: false };
+        let spends = Spends::Balance;
         cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     }
 

@@ -377,7 +377,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
     let authorize = |number: u8| Command::AuthorizeAttempt {
         transfer,
         attempt: tron.numbered_attempt(number.into(), Bytes(vec![number; 8]), 500_000),
-        spends: Spends::Balance { own_pays_fee: false },
+        spends: Spends::Balance,
     };
     ledger.run(authorize(1));
     (transfer, authorize(2))

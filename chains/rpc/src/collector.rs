@@ -14,7 +14,8 @@ use strongroom_domain::{
 pub(crate) struct ValueTransfer {
     pub(crate) from: Address,
     pub(crate) to: Address,
-    /// Zero for the endowment of a new contract, which is never a deposit but can fund one.
+    /// Zero for a transfer that is never a deposit but can fund one, such as the endowment of a new
+    /// contract.
     pub(crate) amount: Amount,
 }
 

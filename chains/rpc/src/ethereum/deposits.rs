@@ -38,14 +38,17 @@ impl SuccessfulTransaction {
         let id = self.outcome.id();
         let mut funding = FundingGraph::new(Some(self.from.clone()), !self.value.is_zero());
         token::add_tokens(payments, id, &self.outcome.logs, &mut funding);
-        if let Some(to) = self.to.clone().filter(|to| (payments.is_ours)(to)) {
-            // EIP-7708 logs the direct payment too, and some tracers repeat it as a nested call.
-            transfers.retain(|transfer| transfer.to != to);
-            if !self.value.is_zero() {
-                let paid =
-                    Payment { asset: payments.network.native_asset(), to, amount: self.value };
-                payments.add(paid, id.to_string(), Some([self.from.clone()].into()));
-            }
+        // EIP-7708 logs the direct payment too, and some tracers repeat it as a nested call. This
+        // can't depend on `is_ours`: an address derived during the scan would give the payment a
+        // second locator.
+        for transfer in transfers.iter_mut().filter(|each| self.to.as_ref() == Some(&each.to)) {
+            transfer.amount = Amount::ZERO;
+        }
+        if let Some(to) = self.to.clone().filter(|to| (payments.is_ours)(to))
+            && !self.value.is_zero()
+        {
+            let paid = Payment { asset: payments.network.native_asset(), to, amount: self.value };
+            payments.add(paid, id.to_string(), Some([self.from.clone()].into()));
         }
         payments.add_contract_payments(id, &transfers, funding);
     }

@@ -91,6 +91,22 @@ async fn logs_and_traces_yield_the_same_deposits() {
 }
 
 #[tokio::test]
+async fn an_address_derived_during_a_scan_gives_a_direct_payment_no_second_locator() {
+    let traces = json!([trace(2, &[(0x666, OURS, 5)]), trace(3, &[])]);
+    let endpoint = serve(evm_node(evm_block(), json!(receipts()), traces)).await;
+    let node = connect(Network::ETHEREUM, endpoint).unwrap();
+    for unknown_for in 0..5 {
+        let mut lookups = 0;
+        let mut is_ours = |address: &Address| {
+            lookups += i32::from(address.as_str() == account(OURS));
+            address.as_str() == account(OURS) && lookups > unknown_for
+        };
+        let block = node.block(5, &Tokens::default(), &mut is_ours).await.unwrap().unwrap();
+        assert!(block.arrivals.iter().all(|paid| !paid.locator.contains('#')), "{block:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_trace_is_reported_and_changes_no_other_deposit() {
     let complete = scan(receipts(), Some(json!([trace(3, &[(1, OURS, 4)])]))).await;
     let error = |code: i64| Some(json!({ "code": code, "message": "no" }));

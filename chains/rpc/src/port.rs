@@ -294,10 +294,10 @@ pub struct ScannedBlock {
 }
 
 impl ScannedBlock {
-    /// Returns why the block lacks payments from contracts, unless traces are disabled.
+    /// Returns why the block lacks payments from contracts, if reading it again could add them.
     pub fn trace_failure(&self) -> Option<&NodeError> {
         match self.trace_gap.as_ref()? {
-            TraceGap::Disabled => None,
+            TraceGap::Disabled | TraceGap::MissingMetadata => None,
             TraceGap::Unsupported(error) | TraceGap::Failed(error) => Some(error),
         }
     }
@@ -312,6 +312,8 @@ pub enum TraceGap {
     Unsupported(NodeError),
     /// The node couldn't trace this block. A later attempt may succeed.
     Failed(NodeError),
+    /// A Solana node has lost a transaction's metadata, so payments in any asset may be missing.
+    MissingMetadata,
 }
 
 /// A payment to one of our addresses.

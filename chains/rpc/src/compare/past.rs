@@ -2,7 +2,7 @@
 //!
 //! The result depends only on the chain, so showing an observer a different log can't change it.
 
-use crate::{ChainNode, NftCandidates, NodeError, ScanScope};
+use crate::{ChainNode, NftCandidates, NodeError, ScanScope, TraceGap};
 use futures::{StreamExt as _, stream};
 use strongroom_domain::{Address, Amount, Tokens, deposit::DepositSeen};
 
@@ -73,7 +73,13 @@ async fn inflow(
 ) -> Result<Option<Amount>, NodeError> {
     let mut is_ours = |address: &Address| *address == deposit.address;
     let block = node.block(height, tokens, &mut is_ours).await?;
-    let complete = block.filter(|block| block.trace_gap.is_none() || !deposit.asset.is_native());
+    let complete = block.filter(|block| match block.trace_gap {
+        None => true,
+        Some(TraceGap::MissingMetadata) => false,
+        Some(TraceGap::Disabled | TraceGap::Unsupported(_) | TraceGap::Failed(_)) => {
+            !deposit.asset.is_native()
+        }
+    });
     Ok(complete.map(|block| {
         let payments = block.arrivals.iter().filter(|payment| payment.asset == deposit.asset);
         payments.fold(Amount::ZERO, |sum, payment| sum.saturating_add(payment.amount))

@@ -486,6 +486,7 @@ async fn a_past_balance_excludes_every_later_payment() {
         (block(9), None, PastBalance::Exactly(Amount::new(900))),
         (block(6), None, PastBalance::AtLeast(Amount::new(870))),
         (block(6), Some(TraceGap::Disabled), PastBalance::Unknown),
+        (block(6), Some(TraceGap::MissingMetadata), PastBalance::Unknown),
         (block(10), None, PastBalance::Unknown),
         (other_hash, None, PastBalance::Unknown),
     ] {

@@ -10,7 +10,7 @@ use super::{ANY_VERSION, SolanaNode};
 use crate::{
     NodeError,
     collector::PaymentCollector,
-    port::{IsOurs, ScannedBlock},
+    port::{IsOurs, ScannedBlock, TraceGap},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -220,8 +220,10 @@ impl SolanaNode {
                 return Ok(Some(payments.into_block(BlockRef { height, hash }, previous)));
             }
         };
+        let mut trace_gap = None;
         for ListedTransaction { transaction, meta } in response.transactions {
             let Some(meta) = meta else {
+                trace_gap = Some(TraceGap::MissingMetadata);
                 // If it paid us, reconciliation finds the funds.
                 tracing::debug!(slot = height, "skipping a transaction without metadata");
                 continue;
@@ -235,7 +237,7 @@ impl SolanaNode {
         self.drop_unsupported(&mut payments).await?;
         let at = BlockRef { height, hash: response.blockhash };
         let previous = (height > 0).then_some(response.previous_blockhash);
-        Ok(Some(payments.into_block(at, previous)))
+        Ok(Some(ScannedBlock { trace_gap, ..payments.into_block(at, previous) }))
     }
 }
 

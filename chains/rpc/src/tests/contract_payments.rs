@@ -125,6 +125,7 @@ async fn a_missing_trace_is_reported_and_changes_no_other_deposit() {
             TraceGap::Disabled => "disabled",
             TraceGap::Unsupported(_) => "unsupported",
             TraceGap::Failed(_) => "failed",
+            TraceGap::MissingMetadata => "missing metadata",
         };
         assert_eq!((gap, &block.arrivals[..]), (expected, &complete.arrivals[..2]), "{traces:?}");
     }

@@ -184,7 +184,8 @@ async fn a_solana_transaction_without_metadata_hides_no_other() {
     });
     let network = Network::SOLANA;
     let responses = vec![("getGenesisHash", json!(network.reference())), ("getBlock", block)];
-    let arrivals = super::block_5(network, responses).await.unwrap().unwrap().arrivals;
-    let locators: Vec<_> = arrivals.into_iter().map(|arrival| arrival.locator).collect();
+    let block = super::block_5(network, responses).await.unwrap().unwrap();
+    let locators: Vec<_> = block.arrivals.into_iter().map(|arrival| arrival.locator).collect();
     assert_eq!(locators, ["paid#0"]);
+    assert_eq!(block.trace_gap, Some(crate::TraceGap::MissingMetadata));
 }

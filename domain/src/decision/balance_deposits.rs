@@ -11,9 +11,9 @@
 
 use super::{DecisionResult, Events, missing_observers};
 use crate::{
-    AddressPath, Amount, ErrorCode, Refusal, State, TransferId,
+    AddressPath, Amount, DepositId, ErrorCode, Refusal, State, TransferId,
     attestation::AttestedFact,
-    deposit::{self, BalanceKey, DepositOrigin, DepositSeen},
+    deposit::{self, BalanceKey, Deposit, DepositOrigin, DepositSeen},
     reasons,
     transfer::Transfer,
     wallet::{ActiveWallet, SpentFunds},
@@ -114,8 +114,12 @@ fn has_allowance(state: &State, key: BalanceKey, height: u64) -> bool {
 }
 
 /// Checks the form and the amount of a new balance deposit. Other deposits pass.
-pub(super) fn check(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
+pub(super) fn check(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
     let DepositOrigin::Balance(balance) = seen.origin else { return Ok(()) };
+    // Whatever compliance officers decided about this ID, they decided for its first amount.
+    if matches!(state.deposits.get(&id), Some(Deposit::Reverted(before)) if **before != *seen) {
+        return ErrorCode::DepositState.refuse(reasons::balance_deposit_changed());
+    }
     let ActiveWallet { addresses, network, .. } = state.active_wallet(seen.wallet)?;
     // Two keys with the same key material would let two wallets count the same funds.
     let is_shared = state.active_wallets().any(|(id, other)| {

@@ -49,7 +49,7 @@ fn record_balance(
     seen: DepositSeen,
     network: Network,
 ) -> DecisionResult {
-    balance_deposits::check(state, &seen)?;
+    balance_deposits::check(state, id, &seen)?;
     let recorded = record(state, id, seen.clone())?;
     let required = required_confirmations(state, network)?;
     let queue = deposit::Command::Credit { confirmations: required, required, is_cleared: false };

@@ -8,6 +8,8 @@ crate::define_reasons! {
     balance_deposit_malformed() =
         "a balance deposit must be at one wallet's address with an account balance, be identified as \
          `<block hash>#<address>#<asset>`, and have no source addresses";
+    balance_deposit_changed() =
+        "a reverted balance deposit can't return with other contents; report a newer block";
     balance_deposit_exceeds_surplus(surplus: AssetAmount) =
         "the log already counts all but {surplus} of the reported balance";
     balance_predates_outflow(height: u64) =

@@ -135,6 +135,16 @@ fn a_subtracted_deposit_that_is_reverted_returns_only_as_a_surplus() {
     assert_eq!(at_client(&ledger, 10, 51_000), Ok(300));
 }
 
+#[test]
+fn a_reverted_balance_deposit_cannot_return_with_a_larger_amount() {
+    let mut ledger = observed();
+    let deposit = see(&mut ledger, balance_deposit(payment(9, 1), 50_700));
+    revert(&mut ledger, deposit);
+    let larger = ledger.execute(report(balance_deposit(payment(9, 700), 50_700))).unwrap_err();
+    assert_eq!(larger.reason, reasons::balance_deposit_changed());
+    credit(&mut ledger, balance_deposit(payment(10, 700), 50_700));
+}
+
 /// The attestations are already in the log when the payment is reported.
 #[test]
 fn a_payment_supersedes_an_uncredited_balance_deposit() {

@@ -136,7 +136,13 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         let receiver = request.internal.as_ref().map(|internal| internal.to);
         let wallets = receiver.into_iter().chain([intent.wallet]);
         let for_fee = for_wallet(intent.wallet, intent.network().native_asset());
-        wallets.filter_map(|wallet| for_wallet(wallet, intent.asset)).chain(for_fee).max()
+        // A grant or revocation moves no tokens, but determines when they count as a surplus.
+        let allowed = policy.tokens.on(intent.network()).filter(|(_, token)| {
+            request.allows().is_some() && *token.id.contract() == intent.destination
+        });
+        let for_allowed = allowed.filter_map(|(asset, _)| for_wallet(intent.wallet, asset));
+        let for_amount = wallets.filter_map(|wallet| for_wallet(wallet, intent.asset));
+        for_amount.chain(for_fee).chain(for_allowed).max()
     };
     match fact {
         // A batch's transactions are attested once for the batch, not for each member.

@@ -10,6 +10,7 @@ use crate::{
     genesis::*,
     ledger::*,
     names::*,
+    observers::with_observers_in,
     policy::{enact, propose},
     pruning::wait_until_pruned,
     rules::{refused_by, tightened},
@@ -18,9 +19,11 @@ use crate::{
 use strongroom_domain::{
     AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_transfer,
     approval_message::Vote,
+    attestation::AttestedFact,
     call::{Call, Function, TemplateError, ValueType},
     freeze::{self, FreezeScope},
-    policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
+    missing_observers,
+    policy::{Delay, Destination, LimitPer, Policy, Scope, Velocity, VelocityLimit},
     reason::ReasonParam,
     reasons,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
@@ -195,6 +198,15 @@ fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
     let revoked = called();
     assert_eq!(surplus_at(&revoked, REVOCATION - 1), None);
     assert_eq!(surplus_at(&revoked, 99), Some(Amount::new(100)));
+}
+
+/// Otherwise the server could invent the revocation, and credit tokens that the contract can still
+/// take.
+#[test]
+fn the_observers_of_a_token_also_attest_its_allowances() {
+    let only_usdc = Scope { assets: [usdc()].into(), ..Scope::default() };
+    let ledger = with_observers_in(called(), only_usdc);
+    assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(REVOCATION))), 2);
 }
 
 #[test]

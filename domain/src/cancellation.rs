@@ -189,6 +189,11 @@ impl Cancellations {
         });
     }
 
+    /// Returns whether some account's next withdrawal must spend an output of `transaction`.
+    pub(crate) fn is_required_parent(&self, transaction: &Txid) -> bool {
+        self.0.values().any(|returned_by| returned_by.contains_key(transaction))
+    }
+
     /// Returns the transactions of which the account's next withdrawal from `wallet` must spend an
     /// output each.
     pub fn required_parents(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {

@@ -31,6 +31,10 @@ pub fn fan_out_utxo<'a>(state: &State, wallet: &'a ActiveWallet) -> Option<&'a U
         return None;
     }
     let largest = utxos.free.largest_first().next().filter(|utxo| utxo.tokens.is_empty())?;
+    // The restriction on a cancellation's refund follows a single change output per transaction.
+    if state.cancellations.is_required_parent(&largest.outpoint.txid) {
+        return None;
+    }
     let reserved = utxos.reserved.values().flat_map(BTreeMap::values);
     let mut sizable =
         utxos.free.largest_first().take(FAN_OUT_OUTPUTS).chain(reserved).filter(|utxo| {

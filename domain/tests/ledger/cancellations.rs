@@ -39,7 +39,10 @@ fn other_deposit() -> String {
 /// A ledger in which withdrawal 1, funded by a UTXO of 600 000, was canceled for a fee of 800 (900
 /// authorized). The remainder is in the first output of `transaction_id(1, 2)`.
 fn canceled_withdrawal_of(amount: u128) -> TestLedger {
-    let mut ledger = TestLedger::funded();
+    cancel_withdrawal_of(TestLedger::funded(), amount)
+}
+
+fn cancel_withdrawal_of(mut ledger: TestLedger, amount: u128) -> TestLedger {
     ledger.start_signing(1, LTC_WALLET, amount);
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
@@ -79,6 +82,21 @@ fn later_withdrawals_must_spend_the_cancellations_output() {
     // The remaining 500 is within the max fee of 1 000, so any UTXO can be spent now.
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 4, other_deposit());
+}
+
+#[test]
+fn an_output_that_a_refund_is_tied_to_is_not_fanned_out() {
+    let can_fan_out = |ledger: &TestLedger| {
+        let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
+        strongroom_domain::fan_out_utxo(&ledger.state, wallet).is_some()
+    };
+    let mut ledger = TestLedger::with_wallets();
+    ledger.deposit(LTC_WALLET, 1, 600_000);
+    ledger = cancel_withdrawal_of(ledger, 1_500);
+    assert!(!can_fan_out(&ledger));
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
+    pay_from(&mut ledger, 2, transaction_id(1, 2));
+    assert!(can_fan_out(&ledger));
 }
 
 #[test]

@@ -417,7 +417,7 @@ impl From<TransactionError> for PlanError {
 }
 
 /// Lets a withdrawal take a nonce only if its max fee covers twice `base_cost`, the cost of its gas
-/// at the current base fee, plus `other_costs`.
+/// at the current base fee, plus `other_costs`, which include the priority fee.
 ///
 /// Otherwise clients could set max fees that barely suffice, and leave every small rise to the gas
 /// station's subsidy. Automatic internal transfers are exempt, because we pay their fees anyway.

@@ -78,8 +78,10 @@ impl Planner for Ethereum {
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
         let max_fee = max_fee_for_gas(chain, request.intent.max_fee, tx_params)?;
         let gas = gas_within_max_fee(chain, max_fee, tx_params, wanted)?;
-        let base_cost = Amount::new(u128::from(gas.limit).saturating_mul(tx_params.next_base_fee));
-        check_nonce_headroom(request, base_cost, Amount::new(tx_params.other_costs_reserve()))?;
+        let cost = |per_gas: u128| Amount::new(u128::from(gas.limit).saturating_mul(per_gas));
+        let other_costs = Amount::new(tx_params.other_costs_reserve());
+        let other_costs = other_costs.saturating_add(cost(tx_params.priority_fee));
+        check_nonce_headroom(request, cost(tx_params.next_base_fee), other_costs)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,

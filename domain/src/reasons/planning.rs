@@ -8,8 +8,8 @@ crate::define_reasons! {
     plan_above_max_fee(fee: AssetAmount, max_fee: AssetAmount) =
         "the network fee would be {fee}, but the max fee allows only {max_fee}";
     plan_max_fee_lacks_headroom(max_fee: AssetAmount, needed: AssetAmount) =
-        "the max fee of {max_fee} must be at least {needed} to cover twice the current base fee, \
-         because a stuck transaction would block the wallet's later nonces";
+        "the max fee of {max_fee} must be at least {needed} to cover twice the current base fee \
+         plus the priority fee, because a stuck transaction would block the wallet's later nonces";
     plan_non_gas_costs_above_max_fee(reserve: AssetAmount, max_fee: AssetAmount) =
         "the reserve of {reserve} for the network's non-gas costs exceeds the max fee of \
          {max_fee}";

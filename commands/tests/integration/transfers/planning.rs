@@ -176,7 +176,7 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_max_fee() {
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
     let intent = eth.intent(GWEI, 40_000 * 4 * GWEI);
     let (payer, request) = approved(&bus, &intent);
-    let tx_params = TxParams::new(&gas(2 * GWEI, GWEI));
+    let tx_params = TxParams::new(&gas(3 * GWEI / 2, GWEI));
     let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &tx_params);
     let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
     assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.max_fee);
@@ -213,14 +213,17 @@ async fn a_fee_is_lowered_to_the_max_fee_unless_nodes_would_not_relay_it() {
 }
 
 #[tokio::test]
-async fn gas_is_lowered_to_the_max_fee_if_that_covers_twice_the_base_fee() {
+async fn the_max_fee_must_cover_twice_the_base_fee_plus_the_priority_fee() {
     let bus = initialized_bus().await;
     let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
     let max_fee = 21_000 * 5 * GWEI;
     let intent = eth.intent(GWEI, max_fee);
-    let planned = plan(&bus, &intent, gas(5 * GWEI / 2, 9 * GWEI)).unwrap();
-    let error = plan(&bus, &intent, gas(5 * GWEI / 2 + 1, 0)).unwrap_err();
-    assert_eq!(error.reason().code(), "plan_max_fee_lacks_headroom");
+    let planned = plan(&bus, &intent, gas(2 * GWEI, GWEI)).unwrap();
+    // On BNB Smart Chain, the base fee is zero and the priority fee is the whole price.
+    for fees in [gas(2 * GWEI + 1, GWEI), gas(0, 5 * GWEI + 1)] {
+        let error = plan(&bus, &intent, fees).unwrap_err();
+        assert_eq!(error.reason().code(), "plan_max_fee_lacks_headroom");
+    }
     assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(max_fee));
     for fees in [gas(6 * GWEI, GWEI), gas(u128::MAX, u128::MAX)] {
         let error = plan(&bus, &intent, fees).unwrap_err();

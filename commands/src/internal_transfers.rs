@@ -22,7 +22,7 @@ use simulations::Simulations;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
+    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, FundsModel, Intent,
     InternalTransferLimits, Network, Priority, Reason, Refusal, State, Stream, Timestamp, Tokens,
     TransferId, WalletId, check_rotation_complete,
     governance::Role,
@@ -353,6 +353,9 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::Move(_) if limits.rotation.is_some() && pending.approved => {
             Ok(wait(reasons::awaiting_approved_withdrawals()))
         }
+        Choice::Move(load) if !pending.moving.is_empty() && starves_subsidies(&limits, &load) => {
+            Ok(wait_with_gas_alert(state, from, &limits, under_way()))
+        }
         Choice::Move(load) => request_internal_transfer(input, &limits, load),
         Choice::Needs(fee, at) => Ok(needs_native_asset(from, fee, at)),
         Choice::TooLittle if !pending.moving.is_empty() => {
@@ -366,6 +369,16 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::TooLittle if !rejected.is_empty() => Ok(wait(reasons::awaiting_blocked_tokens())),
         Choice::TooLittle | Choice::TooExpensive => Ok(too_expensive(from.network, &limits)),
     }
+}
+
+/// Whether `load` would reserve so much of the daily budget that no fee subsidy fits. A sweep or gas
+/// top-up that queues behind a stuck nonce could then never release its reservation.
+fn starves_subsidies(limits: &InternalTransferLimits, load: &Load) -> bool {
+    let gas = if load.gas_for.is_some() { load.amount } else { Amount::ZERO };
+    let left = limits.budget.left(limits.total).saturating_sub(load.max_fee.saturating_add(gas));
+    load.asset.network().funds() == FundsModel::AccountWithNonce
+        && limits.rotation.is_none()
+        && left < limits.max_fee
 }
 
 /// Whether a wallet has nothing to move, whatever that costs.

@@ -286,6 +286,20 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     assert_eq!(chosen(&state, &tokens, &limits, 450), needs);
 }
 
+#[test]
+fn concurrent_sweeps_leave_room_for_one_subsidy() {
+    let mut state = rotated(50_000);
+    let (_, tokens) = usdc();
+    let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+    let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
+    receive(&mut state, OLD, AddressPath::deposit(1), 100_000);
+    let Choice::Move(load) = chosen(&state, &tokens, &limits, 200) else { panic!("no sweep") };
+    for (total, starves) in [(1_999, true), (2_000, false)] {
+        let limits = InternalTransferLimits { total: Amount::new(total), ..limits.clone() };
+        assert_eq!(starves_subsidies(&limits, &load), starves, "{total}");
+    }
+}
+
 /// Otherwise each deposit would block all other commands while fees are high, because a million
 /// addresses can wait.
 #[test]

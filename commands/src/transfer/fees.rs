@@ -38,10 +38,12 @@ fn nonce_queue<'a>(
 }
 
 /// Returns the highest priority of a transfer and those behind it, which can't confirm before it.
+/// Once it has a subsidy, that is at most medium, because the gas station pays the difference.
 fn inherited_priority(state: &State, attempts: &Attempts) -> Priority {
     let highest = nonce_queue(state, attempts)
         .and_then(|(nonce, queue)| queue.range(nonce..).map(|(_, later)| later.priority()).max());
-    highest.unwrap_or_else(|| attempts.priority())
+    let highest = highest.unwrap_or_else(|| attempts.priority());
+    if attempts.request.subsidy().is_zero() { highest } else { highest.min(Priority::Medium) }
 }
 
 /// The inputs for planning a transfer's next attempt.

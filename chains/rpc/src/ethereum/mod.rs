@@ -33,6 +33,7 @@ use strongroom_domain::{
     Address, Amount, AssetAmounts, BlockHash, Intent, Priority, Spends, Token, Tokens, Txid,
     deposit::BlockRef,
 };
+use trace::TraceBreaker;
 
 const BY_NUMBER: &str = "eth_getBlockByNumber";
 const RECEIPT: &str = "eth_getTransactionReceipt";
@@ -43,6 +44,7 @@ pub struct EthereumNode {
     chain: Chain,
     /// See [`NodeConfig::traces`](crate::NodeConfig::traces).
     traces: bool,
+    trace_breaker: TraceBreaker,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
@@ -59,7 +61,8 @@ impl EthereumNode {
         let checks = [chain_id_check].into_iter().chain(fees::fee_model_check(chain.network));
         let traces = endpoint.traces;
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), checks.collect())?;
-        Ok(Self { rpc, chain, traces, progress: ScanProgress::default() })
+        let trace_breaker = TraceBreaker::default();
+        Ok(Self { rpc, chain, traces, trace_breaker, progress: ScanProgress::default() })
     }
 
     /// Returns the `latest` block, which is not yet finalized.

@@ -7,12 +7,19 @@ use super::{EthereumNode, block::address, quantity};
 use crate::{NodeError, TraceGap, collector::ValueTransfer, error::ResponseError, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
 use strongroom_domain::{Amount, BlockHash, Network, Txid};
 
 const METHOD: &str = "debug_traceBlockByHash";
 /// The longest that a block's other deposits wait for its trace.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// After this many timeouts in a row, no trace is requested for [`BREAKER_PAUSE`].
+const MAX_TIMEOUTS: u32 = 3;
+const BREAKER_PAUSE: Duration = Duration::from_mins(1);
 /// "Method not found" and "method not supported" (EIP-1474).
 const UNSUPPORTED: [i64; 2] = [-32_601, -32_004];
 /// The EVM nests 1,024 calls below a transaction's own frame, and tracers also show the call that
@@ -28,6 +35,34 @@ struct TransactionTrace {
     tx_hash: Option<Hash<Txid>>,
     /// Absent if the tracer failed on this transaction, for example with a timeout.
     result: Option<Box<RawValue>>,
+}
+
+/// A circuit breaker for traces. Without it, a node whose tracer hangs would slow the scan to a few
+/// blocks per [`TIMEOUT`], and so delay every other deposit.
+#[derive(Default)]
+pub(super) struct TraceBreaker(Mutex<Option<Timeouts>>);
+
+/// The timeouts since the last timely response.
+#[derive(Clone, Copy)]
+struct Timeouts {
+    count: u32,
+    last: Instant,
+}
+
+impl TraceBreaker {
+    fn is_open(&self, now: Instant) -> bool {
+        let timeouts = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        timeouts.is_some_and(|Timeouts { count, last }| {
+            count >= MAX_TIMEOUTS && now.duration_since(last) < BREAKER_PAUSE
+        })
+    }
+
+    fn record(&self, started: Instant, ended: Instant) {
+        let mut timeouts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = timeouts.map_or(1, |earlier| earlier.count.saturating_add(1));
+        *timeouts =
+            (ended.duration_since(started) >= TIMEOUT).then_some(Timeouts { count, last: ended });
+    }
 }
 
 impl EthereumNode {
@@ -66,14 +101,20 @@ impl EthereumNode {
         if !self.traces {
             return Err(TraceGap::Disabled);
         }
+        let started = Instant::now();
+        if self.trace_breaker.is_open(started) {
+            let reason = format!("{METHOD} keeps timing out, so tracing is paused");
+            return Err(TraceGap::Failed(self.rpc.unavailable(reason)));
+        }
         let params = json!([format!("0x{block}"), { "tracer": "callTracer" }]);
-        let traces: Vec<TransactionTrace> =
-            match self.rpc.request_once(METHOD, params, Some(TIMEOUT)).await {
-                Err(error @ NodeError::Rejected { code, .. }) if UNSUPPORTED.contains(&code) => {
-                    return Err(TraceGap::Unsupported(error));
-                }
-                response => response.map_err(TraceGap::Failed)?,
-            };
+        let response = self.rpc.request_once(METHOD, params, Some(TIMEOUT)).await;
+        self.trace_breaker.record(started, Instant::now());
+        let traces: Vec<TransactionTrace> = match response {
+            Err(error @ NodeError::Rejected { code, .. }) if UNSUPPORTED.contains(&code) => {
+                return Err(TraceGap::Unsupported(error));
+            }
+            response => response.map_err(TraceGap::Failed)?,
+        };
         Ok(traces.into_iter().filter_map(|trace| Some((trace.tx_hash?.0, trace.result?))).collect())
     }
 }
@@ -190,6 +231,19 @@ mod tests {
         let trace: TransactionTrace = serde_json::from_str(&entry).unwrap();
         let transfers = parse(Network::ETHEREUM, trace.result.unwrap().get())?;
         Ok(transfers.iter().map(|transfer| transfer.amount.units()).sum())
+    }
+
+    #[test]
+    fn repeated_timeouts_pause_tracing_until_a_trace_is_timely() {
+        let (breaker, start) = (TraceBreaker::default(), Instant::now());
+        let late = start + TIMEOUT;
+        for _ in 0..MAX_TIMEOUTS {
+            assert!(!breaker.is_open(late));
+            breaker.record(start, late);
+        }
+        assert!(breaker.is_open(late) && !breaker.is_open(late + BREAKER_PAUSE));
+        breaker.record(late, late);
+        assert!(!breaker.is_open(late));
     }
 
     #[test]

@@ -12,6 +12,11 @@ use std::{
 pub(crate) const PARALLEL_READS: usize = 32;
 /// The pause before a scan continues more slowly. Most providers count requests per second.
 const SLOWDOWN_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause before a lone request is repeated. Together, the pauses outlast a per-minute
+/// quota.
+const MAX_PAUSE: Duration = Duration::from_secs(32);
+/// After a slowdown, one more request is allowed in flight for every this many responses.
+const RECOVERY_STEP: usize = 100;
 
 /// The value behind [`ChainNode::balances_progress`](crate::ChainNode::balances_progress).
 #[derive(Debug, Default)]
@@ -24,7 +29,8 @@ impl ScanProgress {
     /// their results.
     ///
     /// A rate limit looks like an outage. So when the node is unavailable, the scan resumes with a
-    /// quarter of the concurrency, and fails only once a lone request does.
+    /// quarter of the concurrency, which then slowly recovers. It fails once a lone request does:
+    /// at once if nothing was read yet, and otherwise after a minute of retries.
     pub(crate) async fn read_all<'a, Item, Output, Read>(
         &self,
         items: &'a [Item],
@@ -34,7 +40,9 @@ impl ScanProgress {
     where
         Read: Future<Output = Result<Output, NodeError>>,
     {
-        let mut parallel = parallel.min(items.len());
+        let max_parallel = parallel.min(items.len());
+        let mut parallel = max_parallel;
+        let mut pause = SLOWDOWN_PAUSE;
         let mut outputs = Vec::with_capacity(items.len());
         let mut in_flight = FuturesOrdered::new();
         loop {
@@ -45,12 +53,25 @@ impl ScanProgress {
             }
             match in_flight.next().await {
                 None => return Ok(items.iter().zip(outputs).collect()),
-                Some(Ok(output)) => outputs.push(output),
+                Some(Ok(output)) => {
+                    outputs.push(output);
+                    pause = SLOWDOWN_PAUSE;
+                    if outputs.len().is_multiple_of(RECOVERY_STEP) {
+                        parallel = parallel.saturating_add(1).min(max_parallel);
+                    }
+                }
                 Some(Err(error)) if error.is_unavailable() && parallel > 1 => {
                     in_flight = FuturesOrdered::new();
                     parallel = parallel.div_ceil(4);
                     tracing::debug!(%error, parallel, "slowing down a balance scan");
                     tokio::time::sleep(SLOWDOWN_PAUSE).await;
+                }
+                Some(Err(error))
+                    if error.is_unavailable() && !outputs.is_empty() && pause <= MAX_PAUSE =>
+                {
+                    tracing::debug!(%error, ?pause, "pausing a balance scan");
+                    tokio::time::sleep(pause).await;
+                    pause = pause.saturating_mul(2);
                 }
                 Some(Err(error)) => return Err(error),
             }

@@ -54,10 +54,12 @@ async fn tron_token_balances_are_read_from_solidified_state() {
     assert_eq!(held.iter().map(|held| held.amount.units()).collect::<Vec<_>>(), [9, 7]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rate_limit_slows_a_scan_and_an_outage_fails_it() {
     let items: Vec<u32> = (0..20).collect();
-    for (failures, expected) in [(1, Some(items.clone())), (u32::MAX, None)] {
+    for (failures, expected) in
+        [(1, Some(items.clone())), (7, Some(items.clone())), (u32::MAX, None)]
+    {
         let failures = &Cell::new(failures);
         let read = |&item: &u32| async move {
             if item == 9 && failures.replace(failures.get().saturating_sub(1)) > 0 {

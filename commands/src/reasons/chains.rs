@@ -1,5 +1,6 @@
 //! Reasons about nodes, the deposit scan and reconciliation.
 
+use std::time::Duration;
 use strongroom_domain::{
     Address, Asset, Network, Reason, WalletId, policy::Label, reason::AssetAmount,
 };
@@ -72,6 +73,8 @@ strongroom_domain::define_reasons! {
         "waiting for the deposit scan to reach the chain tip";
     balance_scan_running(percent: u8) =
         "the node's balance scan is {percent}% complete";
+    balance_scan_failed(pause: Duration) =
+        "the node's balance scan failed, and starts over after {pause}";
     node_busy_scanning(percent: u8) =
         "the node is busy with another scan, which is {percent}% complete";
     read_model_unresponsive() =

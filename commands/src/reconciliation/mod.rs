@@ -64,6 +64,8 @@ const LOOK_AGAIN: Duration = Duration::from_secs(5);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Time limit for the response after a scan has ended.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause after a long scan has failed. Starting over at once would use up a provider's quota.
+const RESCAN_DELAY: Duration = Duration::from_mins(5);
 /// The most seconds between two comparisons with our own Lightning node.
 const OWN_NODE_INTERVAL_S: u64 = 60;
 /// The most seconds until a new shortfall is checked again, or a network on which there was nothing to compare.
@@ -212,6 +214,8 @@ pub struct ReconciliationScratch {
     scan: Option<WalletScan>,
     /// Whether `scan` reads every funded address.
     is_exhaustive: bool,
+    /// When `scan` began.
+    started_at: Timestamp,
 }
 
 /// The result of one step of a comparison.
@@ -405,6 +409,7 @@ impl Reconciliation {
             scratch.is_exhaustive =
                 network.funds().has_utxos() || !matches!(breadth, ScanBreadth::Routine(_));
             let selection = AddressSelection { breadth, named: scratch.recheck.clone() };
+            scratch.started_at = self.bus.now();
             scratch.scan =
                 WalletScan::start(&self.bus, network, Arc::clone(node), required, &selection)
                     .await?;
@@ -426,7 +431,14 @@ impl Reconciliation {
             },
         };
         let Some(scan) = scratch.scan.take() else { return nothing() };
-        // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
+        // The worker backs off only after consecutive failed steps, but a long scan's earlier steps
+        // succeed.
+        if let Err(error) = &response
+            && self.bus.now() > after(scratch.started_at, RESCAN_DELAY)
+        {
+            let reason = reasons::balance_scan_failed(RESCAN_DELAY).with_diagnostic(error);
+            return Ok(self.wait(RESCAN_DELAY, reason));
+        }
         let on_chain_balances = response.map_err(StepError::failed)?;
         let Some((on_chain_balances, is_look_up)) = on_chain_balances else {
             let percent = node.balances_progress().await?.unwrap_or_default();

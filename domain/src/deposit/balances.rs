@@ -6,8 +6,8 @@
 
 use super::{Deposit, DepositEvent, DepositSeen};
 use crate::{
-    AccountId, Address, AddressPath, Amount, Asset, DepositId, Event, RecordedEntry, State, Stream,
-    TransferId, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, DepositId, Event, Network, RecordedEntry,
+    State, Stream, TransferId, WalletId,
     transfer::{Transfer, TransferEvent},
     wallet::{BalanceSpent, SpentFunds, WalletEvent},
 };
@@ -111,6 +111,23 @@ impl State {
         let ledger = funds.map(|funds| funds.at(key.path).balance_in(key.asset).amount);
         let arrived = self.uncredited_at(key).filter(|(_, seen)| seen.block.height <= height);
         arrived.fold(ledger.unwrap_or_default(), |sum, (_, seen)| sum.saturating_add(seen.amount))
+    }
+
+    /// Returns the highest block that the network's ledger balances reflect, among the deposits and
+    /// transfers that aren't finalized.
+    pub fn last_booked_height(&self, network: Network) -> Option<u64> {
+        let mut deposits =
+            self.unfinalized.get(&network).into_iter().flat_map(|ids| ids.values().rev().flatten());
+        let deposit = deposits.find_map(|id| {
+            let Deposit::Credited(seen) = self.deposit(*id) else { return None };
+            Some(seen.block.height)
+        });
+        let transfers = self.open_transfers.iter().filter_map(|id| {
+            let Transfer::Confirmed(payment) = self.transfer(*id) else { return None };
+            let is_here = payment.attempts.request.intent.network() == network;
+            is_here.then_some(payment.confirmed.block.height)
+        });
+        transfers.chain(deposit).max()
     }
 
     /// Updates the index for a deposit event. Call it before the event is applied.

@@ -97,6 +97,17 @@ fn the_amount_excludes_the_ledger_and_uncredited_deposits_up_to_the_block() {
 }
 
 #[test]
+fn the_last_booked_height_counts_only_credited_deposits() {
+    let mut ledger = observed();
+    let height = |ledger: &TestLedger| ledger.state.last_booked_height(ETH.network());
+    let deposit = credit(&mut ledger, payment(9, 300));
+    see(&mut ledger, payment(10, 20));
+    assert_eq!(height(&ledger), Some(9));
+    revert(&mut ledger, deposit);
+    assert!(height(&ledger) < Some(9));
+}
+
+#[test]
 fn a_balance_deposit_has_exactly_one_form() {
     let mut ledger = observed();
     let honest = balance_deposit(payment(9, 700), 50_700);

@@ -28,6 +28,7 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 use strongroom_domain::{
     Address, Amount, Asset, Network, State, WalletId,
@@ -39,6 +40,10 @@ use strongroom_domain::{
 /// How many addresses, UTXOs or accounts are copied per read of the state. Bounded because a read
 /// blocks appends to the event log.
 pub const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
+
+/// How often, and at what interval, a scan polls a node that is behind the log.
+const CATCH_UP_POLLS: u32 = 15;
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A scan of the on-chain funds of all wallets on one network.
 ///
@@ -131,7 +136,11 @@ impl WalletScan {
         let tokens = log.read_state(State::tokens);
         // The height is chosen after the copy. Otherwise a deposit credited in between would look
         // like a shortfall, which a stranger could provoke with a stream of dust.
-        let tip = node.tip().await?.height;
+        let booked = log.read_state(|state| state.last_booked_height(network));
+        let booked = booked.filter(|_| !network.funds().has_utxos() && !network.has_own_node());
+        let wanted = booked.map(|height| height.saturating_add(confirmations.into()));
+        let tip =
+            caught_up_tip(node.as_ref(), wanted.unwrap_or_default().saturating_sub(1)).await?;
         // Saturates, so that a policy with absurdly many confirmations can't switch comparisons off.
         let height = tip.saturating_add(1).saturating_sub(confirmations.into());
         let scanner = Arc::clone(&node);
@@ -177,6 +186,21 @@ impl WalletScan {
         }
         Ok(result)
     }
+}
+
+/// Returns the node's height once it reaches `wanted`. A node that trails the one which fed the log
+/// would show recent deposits as shortfalls, again and again at a busy address.
+///
+/// Gives up after a few seconds, because a compromised server can put any height into the log.
+async fn caught_up_tip(node: &dyn ChainNode, wanted: u64) -> Result<u64, NodeError> {
+    for _ in 0..CATCH_UP_POLLS {
+        let height = node.tip().await?.height;
+        if height >= wanted {
+            return Ok(height);
+        }
+        tokio::time::sleep(CATCH_UP_INTERVAL).await;
+    }
+    Ok(node.tip().await?.height)
 }
 
 impl RecordedFunds {

@@ -128,7 +128,7 @@ pub use decision::{
 };
 pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
-    creditable_surplus, explain_skipped,
+    creditable_surplus, explain_skipped, needs_sender_review,
 };
 pub use decision::{SubsidyHeadroom, can_subsidize};
 pub use event::{DecodeError, Event};

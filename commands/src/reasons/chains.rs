@@ -64,6 +64,8 @@ strongroom_domain::define_reasons! {
         "the funds may belong to a transfer whose outcome is unverified, or to a held deposit";
     surplus_offsets_shortfall() =
         "the funds may be those that are missing at another of our addresses";
+    surplus_too_small_to_review() =
+        "compliance officers would have to review it, so it waits until it is worth sweeping";
     surplus_check_failed() =
         "the surplus couldn't be verified or recorded, so the next reconciliation tries again";
     counter_discrepancy_open(counter: &Label) =

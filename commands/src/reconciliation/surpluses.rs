@@ -17,7 +17,7 @@ use strongroom_domain::{
     attestation::AttestedFact,
     creditable_surplus, credited_account,
     deposit::{DepositOrigin, DepositSeen},
-    missing_observers,
+    missing_observers, needs_sender_review,
     proposal::Subject,
 };
 use strongroom_rpc::{
@@ -227,7 +227,7 @@ pub(super) fn balance_deposit(
     let owner =
         state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok()?.address_at(key.path)?.1);
     let account = credited_account(state, owner.ok_or_else(reasons::surplus_check_failed)?, asset);
-    Ok(DepositSeen {
+    let seen = DepositSeen {
         wallet,
         account: account.map_err(|refusal| refusal.reason)?,
         asset,
@@ -237,5 +237,12 @@ pub(super) fn balance_deposit(
         address,
         block: fresh.block.clone(),
         source_addresses: None,
-    })
+    };
+    // Otherwise anyone could fill the compliance officers' queue for a few wei per entry.
+    if !is_worth_sweeping(state, asset, amount)
+        && needs_sender_review(state, &seen).map_err(|refusal| refusal.reason)?
+    {
+        return Err(reasons::surplus_too_small_to_review());
+    }
+    Ok(seen)
 }

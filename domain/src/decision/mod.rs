@@ -70,7 +70,8 @@ pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
 pub use rotation::check_rotation_complete;
 pub(crate) use screening::check_transfer as check_cleared;
 pub use screening::{
-    ScreeningStatus, checks_of, newest_result, permanent_refusal, screening_status,
+    ScreeningStatus, checks_of, needs_sender_review, newest_result, permanent_refusal,
+    screening_status,
 };
 pub use signers::{check_builds, check_trusted};
 pub(crate) use stuck::transaction_with_change;

@@ -392,7 +392,11 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
 /// Whether compliance officers must review the deposit's source addresses: one is listed, or they
 /// are unknown and the policy has compliance rules. For a balance deposit any required check
 /// suffices, because the server could use one to conceal a payment that the check refuses.
-fn needs_sender_review(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
+///
+/// # Errors
+///
+/// Refuses if the log has no policy, or not the deposit's wallet.
+pub fn needs_sender_review(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some()
         || (seen.origin.is_balance() && !deposit_checks(state, seen)?.is_empty());
     Ok(is_from_listed(state, seen)?.unwrap_or(has_rules))

@@ -28,6 +28,8 @@ const MAX_DEPOSITS: usize = 10_000;
 const MAX_TRANSACTIONS: usize = 500_000;
 /// Transactions are fetched one at a time, which leaves the node free for other jobs.
 const FETCHES_PER_STEP: usize = 100;
+/// A step starts no fetch after this long, so that a slow node can't make it time out.
+const FETCH_TIME: Duration = Duration::from_secs(10);
 
 /// A mempool transaction's payment to a deposit address.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -103,6 +105,8 @@ impl MempoolView {
 
 impl Job for MempoolScanner {
     const NAME: &'static str = "mempool";
+    /// Listing a full mempool can take most of a minute.
+    const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = Network;
     type Scratch = MempoolView;
 
@@ -138,7 +142,8 @@ impl MempoolScanner {
             self.bus.read(|state| addresses.refresh(state));
         }
         let tip = node.tip().await?;
-        for _ in 0..FETCHES_PER_STEP {
+        let deadline = after(self.bus.now(), FETCH_TIME);
+        for _ in (0..FETCHES_PER_STEP).take_while(|_| self.bus.now() < deadline) {
             let Some(txid) = view.unread.pop() else {
                 let wait = StateReason::new(reasons::awaiting_mempool_poll());
                 return Ok(Next::Wait(wait.until(view.next_poll)));

@@ -368,6 +368,22 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     assert_eq!(rejected.explain(Next::Continue, start), Next::Continue);
 }
 
+/// A node that lags behind a deposit rejects its sweep.
+#[test]
+fn a_rejected_native_sweep_is_retried_before_it_raises_an_alert() {
+    let (mut rejected, start) = (Rejected::default(), Timestamp::default());
+    let reason = reasons::token_transfer_rejected(UTXOS, "0xClient");
+    for minute in 0..=5 {
+        let now = start.plus_seconds(minute * 60);
+        rejected.prune(now);
+        assert!(rejected.is_empty());
+        rejected.add(UTXOS, AddressPath::deposit(1), reason.clone(), now);
+        let idle = StateReason::new(reason.clone()).until(after(now, RETRY_INTERVAL));
+        let Next::Wait(wait) = rejected.explain(Next::Wait(idle), now) else { panic!("no wait") };
+        assert_eq!((wait.until, wait.alert.is_some()), (Some(now.plus_seconds(60)), minute == 5));
+    }
+}
+
 #[test]
 fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
     let state = rotated(100);

@@ -7,8 +7,9 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use crc::{CRC_32_ISO_HDLC, Crc};
+use flate2::{Compression, write::GzEncoder};
 use sha2::{Digest as _, Sha256};
+use std::io::{self, Write as _};
 use strongroom_domain::policy::parse_amount;
 
 use super::Problem;
@@ -88,6 +89,7 @@ pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, 
     // A page of the log can have megabytes, which must not delay other requests.
     let compressed =
         tokio::task::spawn_blocking(move || gzip(&bytes)).await.map_err(unavailable)?;
+    let compressed = compressed.map_err(unavailable)?;
     parts.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     Ok(Response::from_parts(parts, Body::from(compressed)))
 }
@@ -108,17 +110,10 @@ fn entity_tag(headers: &HeaderMap, body: &Bytes) -> String {
     format!("\"{}\"", hex::encode(hash))
 }
 
-/// Compresses at the fastest level, and adds the header and the trailer of RFC 1952, section 2.3.
-fn gzip(bytes: &[u8]) -> Vec<u8> {
-    /// Deflate, without flags, a date and an operating system.
-    const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-    static CHECKSUM: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
-    let mut file = HEADER.to_vec();
-    file.extend(miniz_oxide::deflate::compress_to_vec(bytes, 1));
-    file.extend(CHECKSUM.checksum(bytes).to_le_bytes());
-    // The length modulo 2^32.
-    file.extend(bytes.len().to_le_bytes().into_iter().take(4));
-    file
+fn gzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes)?;
+    encoder.finish()
 }
 
 #[cfg(test)]

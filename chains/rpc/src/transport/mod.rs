@@ -5,18 +5,17 @@
 //! Before any response is used, the node must pass a [`ChainIdCheck`]. Otherwise a misconfigured
 //! node could get worthless testnet deposits credited as real ones.
 
-mod gzip;
-
-use self::gzip::GzipError;
 use crate::{
     endpoint::{Endpoint, Login},
     error::NodeError,
     port::BroadcastOutcome,
 };
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use flate2::read::GzDecoder;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use std::{
+    io::Read as _,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -384,10 +383,14 @@ impl Transport {
         if !is_gzip(&response) {
             return Ok(body);
         }
-        gzip::decompress(&body, self.body_limit).map_err(|error| match error {
-            GzipError::TooLarge => too_large(),
-            GzipError::Corrupt => self.malformed(method, "its gzip encoding is corrupt"),
-        })
+        // Stops one byte past the limit, so that a small response can't exhaust memory.
+        let limit = u64::try_from(self.body_limit).unwrap_or(u64::MAX).saturating_add(1);
+        let mut decoded = Vec::new();
+        match GzDecoder::new(body.as_slice()).take(limit).read_to_end(&mut decoded) {
+            Ok(length) if length > self.body_limit => Err(too_large()),
+            Ok(_) => Ok(decoded),
+            Err(_) => Err(self.malformed(method, "its gzip encoding is corrupt")),
+        }
     }
 
     /// Parses a JSON-RPC response. The body takes precedence over the HTTP status, because Bitcoin

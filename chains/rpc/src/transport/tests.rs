@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{BODY_LIMIT, ChainIdCheck, RpcStyle, Transport, gzip, parse_retry_after};
+use super::{BODY_LIMIT, ChainIdCheck, RpcStyle, Transport, parse_retry_after};
 use crate::{Credentials, Endpoint, NodeError};
 
 const API_KEY: &str = "0123456789abcdef";
@@ -217,13 +217,13 @@ async fn an_echoed_api_key_is_redacted() {
     }
 }
 
+const GZIP_HEAD: &[u8] = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Encoding: gzip\r\n\r\n";
 /// A response whose result is 1,000 times `x`, compressed by Python's `gzip`, with a file name.
 const GZIPPED: &str = "1f8b08080000000002ff6100ab56ca4c51b232d4512a4a2d2ecd2951b252aa1805a360140c7ba0540b002ffbbffdfc030000";
 
 #[tokio::test]
 async fn the_size_limit_applies_after_decompression() {
-    let head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Encoding: gzip\r\n\r\n";
-    let response = [head.to_vec(), hex::decode(GZIPPED).unwrap()].concat();
+    let response = [GZIP_HEAD.to_vec(), hex::decode(GZIPPED).unwrap()].concat();
     let (mut transport, _) = serve_in_turn(vec![response]).await;
     assert_eq!(call(&transport, Retry::Never).await, Ok(json!("x".repeat(1_000))));
     transport.body_limit = 1_000;
@@ -231,10 +231,10 @@ async fn the_size_limit_applies_after_decompression() {
     assert!(error.to_string().contains("larger than"), "{error}");
 }
 
-#[test]
-fn truncated_gzip_is_rejected() {
+#[tokio::test]
+async fn truncated_gzip_is_rejected() {
     let body = hex::decode(GZIPPED).unwrap();
-    for length in 0..body.len() {
-        assert!(gzip::decompress(&body[..length], BODY_LIMIT).is_err(), "{length}");
-    }
+    let (transport, _) = serve_in_turn(vec![[GZIP_HEAD, &body[..body.len() - 1]].concat()]).await;
+    let error = call(&transport, Retry::Never).await.unwrap_err();
+    assert!(error.to_string().contains("gzip encoding is corrupt"), "{error}");
 }

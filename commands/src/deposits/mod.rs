@@ -18,7 +18,7 @@
 //!   tried again only when its block is read again.
 //! - Unconfirmed payments.
 //! - For a while, deposits in a block that the node can't give ([`Skipped`]). After a week the log's readers can't tell
-//!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds a discrepancy.
+//!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds the surplus.
 //! - A reorg that undoes payments with more confirmations than the policy's `finalized_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.

@@ -139,18 +139,17 @@ impl Observer {
         state: &State,
         network: Network,
     ) -> Vec<(AttestedFact, Digest, WalletId, Reserve)> {
-        let awaited_content = |fact: AttestedFact, wallet: WalletId| {
-            let is_awaited = state.network_of(wallet) == Some(network)
-                && self.is_awaited(state, fact)
-                && !self.unsigned().contains_key(&fact);
-            is_awaited.then(|| fact_content(state, fact)).flatten()
-        };
         let mut claims = Vec::new();
         if let Some(epoch) = state.reserves.open() {
             for (wallet, reserve) in &epoch.wallets {
                 let fact = AttestedFact::Reserve { epoch: epoch.number, wallet: *wallet };
-                let Some(content) = awaited_content(fact, *wallet) else { continue };
-                claims.push((fact, content, *wallet, reserve.clone()));
+                if state.network_of(*wallet) == Some(network)
+                    && self.is_awaited(state, fact)
+                    && !self.unsigned().contains_key(&fact)
+                    && let Some(content) = fact_content(state, fact)
+                {
+                    claims.push((fact, content, *wallet, reserve.clone()));
+                }
             }
         }
         claims

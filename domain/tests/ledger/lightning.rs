@@ -78,7 +78,7 @@ const PAYER_IN_NODE: AccountAddress =
 /// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
 fn ledger_without_node_policy() -> TestLedger {
     let mut ledger = TestLedger::initialized();
-    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a0)), |policy| {
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x8f)), |policy| {
         policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
     });
     ledger.generate_key(frost_plan(), 0x90);

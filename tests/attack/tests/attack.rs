@@ -51,6 +51,13 @@ fn fee_subsidies_stay_within_the_budget() {
 }
 
 #[test]
+fn balance_deposits_credit_nothing_twice() {
+    let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "balance dep", "--actions", "100"]].concat());
+    assert!(report.contains("balance deposits"), "none was credited:\n{report}");
+}
+
+#[test]
 fn a_sibling_wallet_opens_no_way_to_steal() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "sibling", "--actions", "100"]].concat());

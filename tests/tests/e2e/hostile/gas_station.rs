@@ -15,7 +15,7 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network, Spends,
     Stream, Token, TransferId,
 };
-use strongroom_domain_testkit::{TestLedger, names::clock};
+use strongroom_domain_testkit::{TestLedger, institution::balance_deposit, names::clock};
 use strongroom_signer_testkit::{
     TestWallet,
     wallet::{DEPOSIT, ETHER, GAS_PRICE, unknown_address},
@@ -150,6 +150,23 @@ fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
         ledger.run(Command::RequestInternalTransfer(first));
         gas(&wallet, to, TransferId(Uuid::now_v7()))
     });
+}
+
+/// The server hides that a sweep was signed and mined. The funds really are at the omnibus address,
+/// so observers would attest its balance.
+#[test]
+fn signers_stop_at_a_balance_deposit_of_a_disowned_sweep() {
+    let (mut cluster, wallet, _) = start();
+    let honest = sweep(&wallet);
+    let (pays, amount) = (honest.intent.clone(), honest.intent.amount);
+    let (_, Command::SeeDeposit { seen, .. }, _) = wallet.deposit_commands() else { panic!() };
+    let key = cluster.ledger.state.balance_key(wallet.id, &seen.address, seen.asset).unwrap();
+    let balance = cluster.ledger.state.recorded_balance(key, u64::MAX).saturating_add(amount);
+    let seen = balance_deposit(DepositSeen { amount, ..seen }, balance.units());
+    let report = Command::SeeDeposit { deposit: DepositId::derive(NETWORK, &seen.locator), seen };
+    let events = cluster.ledger.decide(report.clone());
+    authorized(&mut cluster, &wallet, honest, 0, &pays);
+    cluster.rejects("gas-station-sweep-credited-as-balance", |ledger| ledger.force(report, events));
 }
 
 /// Authorizes the requested transfer with these bytes.

@@ -137,6 +137,7 @@ pub(super) const GROUPS: &[Group] = &[
         "gas-station-above-the-max-fee" => Stops(InternalTransfer), "that may cost more than the policy allows";
         "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's internal transfers may cost together";
         "gas-station-with-gas-for-no-deposit" => Stops(InternalTransfer), "of gas, one more than deposits were credited";
+        "gas-station-sweep-credited-as-balance" => Stops(DepositState), "a sweep whose signature it hides, and whose funds it reports as a balance deposit";
         "gas-station-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";
         "gas-station-fan-out-that-is-not-needed" => Stops(InternalTransfer), "a fan-out of a UTXO that doesn't dominate its wallet";
         "gas-station-fan-out-that-pays-a-stranger" => Refused(SignerIntentMismatch), "a fan-out with one output to a stranger";

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GovernanceQuorums {
-    /// Approves a new policy and proofs of reserves. Must require at least as many approvals as the
-    /// policy's strictest rule.
+    /// Approves a new policy, proofs of reserves and write-offs. Must require at least as many
+    /// approvals as the policy's strictest rule.
     pub policy: Vec<Requirement>,
     /// Approves changes to users, service accounts, signers, witnesses, roles and quorums.
     pub users: Vec<Requirement>,

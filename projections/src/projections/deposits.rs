@@ -55,7 +55,8 @@ pub static DEPOSITS: Projection = Projection {
             "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0",
             "Where the payment is on the blockchain: a transaction's id, and the output's number \
              if transactions have outputs, or for a token `#` and the number of its log in the \
-             block. For a balance deposit, `<block hash>#<address>#<asset>`.",
+             block. For the native asset that a contract sent, `<txid>#<recipient>`. For a balance \
+             deposit, `<block hash>#<address>#<asset>`.",
         )
         .filterable(),
         Column::integer("block_height", "The number of the block that contains the payment."),

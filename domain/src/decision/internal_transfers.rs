@@ -303,6 +303,11 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
             }
         }
         Funds::Balance(balance) => {
+            // Balances are keyed by index alone. A path on another branch would debit the deposit
+            // address with that index, while signers sign for an unrelated address.
+            if wallet.addresses.at(*from).is_none() || *from != AddressPath::deposit(from.index) {
+                return refuse(reasons::internal_transfer_source_unknown());
+            }
             let free = balance.at(*from).balance_in(intent.asset).free();
             if !outpoints.is_empty() || intent.amount > free {
                 return refuse(reasons::internal_transfer_exceeds_balance(

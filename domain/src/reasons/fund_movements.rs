@@ -42,6 +42,8 @@ crate::define_reasons! {
         "the internal transfer's UTXOs must be unreserved and add up to its amount";
     internal_transfer_of_utxo_token() =
         "a token on a UTXO network moves only together with the native asset of its UTXO";
+    internal_transfer_source_unknown() =
+        "the source must be the wallet's omnibus address or one of its deposit addresses";
     internal_transfer_exceeds_balance(available: AssetAmount) =
         "the source address has only {available} available";
     rebalance_not_configured(from: WalletId, to: WalletId) =

@@ -16,7 +16,8 @@ use crate::{
     screenings, tokens,
 };
 use strongroom_domain::{
-    Address, Amount, Command, DepositId, Digest, ErrorCode, Network, Reason, State, TransferId,
+    Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Network, Reason, State,
+    TransferId,
     attestation::AttestedFact,
     creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
@@ -273,6 +274,15 @@ fn the_request_alone_determines_the_fee_payer() {
         sweep.intent.network = sweep.intent.asset.network();
         assert_eq!(sweep.omnibus_pays_fee(), omnibus_pays, "{asset}");
     }
+}
+
+/// The ledger would deduct such a sweep from the client's address, where the funds still are.
+#[test]
+fn a_sweep_cannot_name_its_source_by_another_path() {
+    let mut sweep = requested(transfer(1), ETH, 50_000, 1_000);
+    sweep.internal.from.branch = Branch::Change;
+    let refusal = observed().execute(Command::RequestInternalTransfer(sweep)).unwrap_err();
+    assert_eq!(refusal.reason, reasons::internal_transfer_source_unknown());
 }
 
 #[test]

@@ -318,6 +318,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
             tokens,
             from,
             transfer: None,
+            position: None,
             intent: None,
         };
         Self {

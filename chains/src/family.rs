@@ -14,8 +14,8 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, ErrorCode, Intent, Network, Reason, Refusal, State,
-    Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
+    Address, AddressPath, Amount, Asset, Bytes, ErrorCode, Intent, Network, Position, Reason,
+    Refusal, State, Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme, Protocol},
     reasons,
@@ -253,6 +253,9 @@ pub struct WalletContext<'a> {
     pub from: AddressPath,
     /// The transfer that the transaction is for. `None` for a wallet that only receives.
     pub transfer: Option<TransferId>,
+    /// The log entry that requested that transfer. `None` once the state has only its ID, when its
+    /// transactions are decoded only for display.
+    pub position: Option<Position>,
     /// The approved effect of that transfer.
     pub intent: Option<&'a Intent>,
 }
@@ -272,6 +275,7 @@ impl<'a> WalletContext<'a> {
             tokens,
             from: AddressPath::OMNIBUS,
             transfer: None,
+            position: None,
             intent: None,
         })
     }
@@ -283,6 +287,7 @@ impl<'a> WalletContext<'a> {
         Self {
             from: request.sender(),
             transfer: Some(intent.transfer),
+            position: Some(request.position),
             intent: Some(intent),
             ..self
         }

@@ -656,7 +656,11 @@ impl State {
         // This must precede the event, because a finished transfer has no current attempts.
         self.cancellations.track(transfer, event, &self.wallets, &self.reconciliation.attestations);
         let fact_before = AttestedFact::for_transfer(transfer);
+        let is_new = matches!(transfer, Transfer::Unknown);
         transfer.evolve(event, time)?;
+        if is_new {
+            transfer.record_position(self.head.position);
+        }
         // An attestation doesn't carry over to a later attempt or a different block.
         let attestations = &mut self.reconciliation.attestations;
         if let Some(fact) =

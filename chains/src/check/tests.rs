@@ -35,8 +35,8 @@ use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
     Address, AddressPath, Aggregate as _, Amount, Asset, AssetAmounts, Branch, Bytes, ErrorCode,
-    FundsModel, Intent, Network, Refusal, SignatureKind, Timestamp, Token, Tokens, TransferId,
-    Txid,
+    FundsModel, Intent, Network, Position, Refusal, SignatureKind, Timestamp, Token, Tokens,
+    TransferId, Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     reasons,
     transfer::{
@@ -269,7 +269,8 @@ impl ApprovedWithdrawal {
         let key = &self.key;
         let tokens = &self.tokens;
         let intent = Some(&self.intent);
-        WalletContext { active_wallet, key, tokens, from, transfer, intent }
+        let position = Some(Position::START);
+        WalletContext { active_wallet, key, tokens, from, transfer, position, intent }
     }
 
     fn key_at(&self, path: AddressPath) -> Option<SpendCondition> {
@@ -282,7 +283,8 @@ impl ApprovedWithdrawal {
     fn payment(&self, intent: &Intent, utxos: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
-        let context = WalletContext { transfer: Some(transfer), ..self.wallet_context() };
+        let position = Position::new(if nonce == NONCE { 0 } else { 8 });
+        let context = WalletContext { transfer: Some(transfer), position, ..self.wallet_context() };
         match self.active_wallet.network.funds() {
             FundsModel::AccountWithMarker => {
                 return solana::tests::unsigned(&context, Some(intent));

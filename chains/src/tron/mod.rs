@@ -74,13 +74,12 @@ impl ChainFamily for Tron {
         context: &WalletContext<'_>,
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError> {
-        let transfer =
-            context.transfer.ok_or_else(|| bad("a Tron transaction requires a transfer"))?;
+        context.transfer.ok_or_else(|| bad("a Tron transaction requires a transfer"))?;
         let parsed = Transaction::parse(unsigned.as_slice())?;
         if parsed.from != account(context.sender())? {
             return Err(reasons::transaction_sender_mismatch().into());
         }
-        if parsed.transfer_tag != transaction::transfer_tag(transfer) {
+        if context.position.is_some_and(|at| parsed.transfer_tag != transaction::transfer_tag(at)) {
             return Err(reasons::transaction_transfer_mismatch().into());
         }
         let network = context.active_wallet.network;

@@ -18,7 +18,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, reasons, transfer::TransferRequest,
+    Amount, BlockHash, Spends, Tokens, key::ActiveKey, reasons, transfer::TransferRequest,
 };
 
 /// The chain state that a node reports for planning a transaction.
@@ -67,7 +67,7 @@ impl Planner for Tron {
         }
         let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
         let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
-        let planned = pay(sender, intent, &payer.tokens, max_fees, tx_params)?;
+        let planned = pay(sender, request, &payer.tokens, max_fees, tx_params)?;
         Ok((planned, Spends::Balance))
     }
 
@@ -79,7 +79,7 @@ impl Planner for Tron {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: &TronTxParams = &tx_params.read()?;
-        let intent = &stuck.attempts.request.intent;
+        let request = &stuck.attempts.request;
         let earlier = all_attempts(stuck.attempts);
         let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
         let earlier =
@@ -96,7 +96,7 @@ impl Planner for Tron {
         if stuck.cancels()? {
             return Err(PlanError::Expired);
         }
-        pay(context.sender(), intent, context.tokens, max_fees, tx_params)
+        pay(context.sender(), request, context.tokens, max_fees, tx_params)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
@@ -120,14 +120,15 @@ struct MaxFees {
     total: Amount,
 }
 
-/// Builds the transaction that pays `intent`. Fails if it could cost more than `max_fees.total`.
+/// Builds the transaction that pays `request`. Fails if it could cost more than `max_fees.total`.
 fn pay(
     sender: Sender<'_>,
-    intent: &Intent,
+    request: &TransferRequest,
     tokens: &Tokens,
     max_fees: MaxFees,
     tx_params: &TronTxParams,
 ) -> Result<PlannedTx, PlanError> {
+    let intent = &request.intent;
     let network = intent.network();
     let token = if intent.asset.is_native() {
         None
@@ -140,7 +141,7 @@ fn pay(
         block: block(tx_params)
             .ok_or_else(|| PlanError::NotYet(reasons::plan_node_block_hash_invalid()))?,
         expires_ms: tx_params.time_ms.saturating_add(VALID_FOR_MS),
-        transfer_tag: transfer_tag(intent.transfer),
+        transfer_tag: transfer_tag(request.position),
         from: account(sender)?,
         to: address::parse(network, intent.destination.as_str())
             .map_err(PlanError::invalid_destination)?,

@@ -17,7 +17,7 @@ use crate::{
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Timestamp, TransferId,
+    AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Position, Timestamp,
 };
 
 /// A client's deposit address.
@@ -38,7 +38,7 @@ pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timesta
     let transaction = Transaction {
         block: ([0xb4, 0], [7; 8]),
         expires_ms: expires.micros() / 1_000,
-        transfer_tag: transfer_tag(context.transfer.unwrap()),
+        transfer_tag: transfer_tag(context.position.unwrap()),
         from: super::account(context.sender()).unwrap(),
         to: address::parse(network, pays.destination.as_str()).unwrap(),
         amount: Amount::ZERO,
@@ -51,7 +51,7 @@ pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timesta
 /// The contents of `tron.json`.
 #[derive(Deserialize)]
 struct Vectors {
-    transfer: TransferId,
+    position: Position,
     block: String,
     expires_ms: u64,
     own: String,
@@ -77,7 +77,7 @@ fn vectors() -> Vectors {
 
 #[test]
 fn transactions_match_those_of_tronweb() {
-    let Vectors { transfer, block, expires_ms: expires, own, payee, usdt, ours, .. } = vectors();
+    let Vectors { position, block, expires_ms: expires, own, payee, usdt, ours, .. } = vectors();
     let [own, payee, usdt] =
         [own, payee, usdt].map(|text| address::parse(Network::TRON, &text).unwrap());
     let bytes: [u8; 32] = hex::decode(block).unwrap().try_into().unwrap();
@@ -85,7 +85,7 @@ fn transactions_match_those_of_tronweb() {
         // The reference block (TAPOS): bytes 6 and 7 of the block ID, and the 8 bytes after them.
         block: ([bytes[6], bytes[7]], bytes[8..16].try_into().unwrap()),
         expires_ms: expires,
-        transfer_tag: transfer_tag(transfer),
+        transfer_tag: transfer_tag(position),
         from: own,
         to: payee,
         amount: Amount::new(60_000),
@@ -161,9 +161,8 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
 #[test]
 fn no_two_transfers_have_the_same_transaction() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
-    let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other_transaction = unsigned(
-        &WalletContext { transfer: Some(other), ..withdrawal.wallet_context() },
+        &WalletContext { position: Position::new(8), ..withdrawal.wallet_context() },
         &withdrawal.intent,
     );
     assert_ne!(other_transaction, unsigned(&withdrawal.wallet_context(), &withdrawal.intent));

@@ -20,7 +20,7 @@ use crate::{
     family::bad,
 };
 use sha2::{Digest, Sha256};
-use strongroom_domain::{Amount, Bytes, TransferId};
+use strongroom_domain::{Amount, Bytes, Position};
 
 /// The assumed maximum fee of a TRX payment, in sun. It costs 1.1 TRX if it creates the recipient's
 /// account, and 0.3 TRX otherwise. The sender can't cap this fee and the network can change its
@@ -86,16 +86,14 @@ pub(super) struct Call {
     pub(super) fee_limit: u64,
 }
 
-/// Derives the value that identifies a transfer in the `timestamp` field, which nodes ignore.
+/// Returns the value that identifies a transfer in the `timestamp` field, which nodes ignore: the
+/// position of the entry that requested it.
 ///
-/// Without it, two clients who withdraw the same amount to the same address at the same time would
-/// get identical transactions, and only one would be paid.
-pub(super) fn transfer_tag(transfer: TransferId) -> u64 {
-    let hash: [u8; 32] = Sha256::digest(transfer.0.as_bytes()).into();
-    let first = hash.first_chunk().copied().unwrap_or_default();
-    // Keep 48 bits, because JavaScript can't display larger timestamps. Avoid 0, because protobuf
-    // omits a zero field and `parse` would then reject the transaction.
-    (u64::from_be_bytes(first) >> 16).max(1)
+/// Without it, one transaction could confirm two transfers of the same amount to the same address.
+/// The transfer's ID doesn't fit, and the server could choose two IDs with the same short hash.
+pub(super) fn transfer_tag(requested: Position) -> u64 {
+    // Protobuf omits a zero field, and `parse` would then reject a preview's transaction.
+    requested.get().max(1)
 }
 
 impl Transaction {

@@ -1,6 +1,5 @@
 // Makes tron.json with TronWeb, which shares no code with ours. It writes the transactions from the values below,
 // signs them, and reads them again. Run it where `npm install tronweb@6.5.1` ran: node tron.mjs > tron.json
-import { createHash } from 'crypto';
 import { TronWeb, utils } from 'tronweb';
 
 const must = (found, what) => { if (!found) throw new Error(what); };
@@ -11,14 +10,13 @@ const tron = new TronWeb({ fullHost: 'http://127.0.0.1:1', privateKey: secret })
 const own = TronWeb.address.fromPrivateKey(secret);
 const payee = 'TUEZSdKsoDHQMeZwihtdoBiN46zxhGWYdH';
 const usdt = 'TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t';
-const transfer = '01890a5d-ac96-774b-bcce-b302099a8057';
 
-// Nodes ignore `timestamp`. Ours names the transfer: 48 bits of the SHA-256 of its id.
-const mark = createHash('sha256').update(Buffer.from(transfer.replaceAll('-', ''), 'hex')).digest().readUIntBE(0, 6);
+// Nodes ignore `timestamp`. Ours is the position of the log entry that requested the transfer.
+const position = 165994940734573;
 const block = '0000000004c4b40097a0ff6c3c1b1d4c9e1c1d2c3b4a59687766554433221100';
 const usual = {
   ref_block_bytes: block.slice(12, 16), ref_block_hash: block.slice(16, 32),
-  expiration: 1800003600000, timestamp: mark,
+  expiration: 1800003600000, timestamp: position,
 };
 
 const hex = (address) => TronWeb.address.toHex(address);
@@ -56,7 +54,7 @@ async function vector(name, contract, more = {}) {
 }
 
 console.log(JSON.stringify({
-  transfer, block, expires_ms: usual.expiration, own, payee, usdt,
+  position, block, expires_ms: usual.expiration, own, payee, usdt,
   // What Strongroom writes.
   ours: [
     await vector('coins', pay()),

@@ -29,8 +29,8 @@ pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
 use crate::{
-    Aggregate, Corrupt, ErrorCode, ProposalId, Refusal, Timestamp, Txid, freeze::check_reason,
-    reasons,
+    Aggregate, Corrupt, ErrorCode, Position, ProposalId, Refusal, Timestamp, Txid,
+    freeze::check_reason, reasons,
 };
 use serde::{Deserialize, Serialize};
 
@@ -121,6 +121,16 @@ impl Transfer {
                 Some(&attempts.request)
             }
             Self::Unknown | Self::Confirmed(_) | Self::Closed(_) => None,
+        }
+    }
+
+    /// Records the entry that requested a new transfer, which its event doesn't contain.
+    pub(crate) fn record_position(&mut self, position: Position) {
+        if let Self::PendingScreening(request)
+        | Self::AwaitingApproval(request)
+        | Self::Approved(request) = self
+        {
+            request.position = position;
         }
     }
 

@@ -10,8 +10,8 @@ use super::{
     attempts::check_fee,
 };
 use crate::{
-    AccountId, Amount, AssetAmounts, ClientId, ErrorCode, Intent, ProposalId, Refusal, Timestamp,
-    UserId, policy::Valuation, reasons,
+    AccountId, Amount, AssetAmounts, ClientId, ErrorCode, Intent, Position, ProposalId, Refusal,
+    Timestamp, UserId, policy::Valuation, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct TransferRequest {
     /// What is to be paid, with the current max fee.
     pub intent: Intent,
+    /// The log entry that requested it. Unlike the ID, this is short and not the server's choice.
+    /// [`Position::START`] for a request that isn't in the log yet.
+    pub position: Position,
     /// The user who requested it. `None` for an automatic transfer or a batch.
     pub initiator: Option<UserId>,
     /// The proposal on which approvers vote. `None` for an automatic transfer or a batch, and if
@@ -56,6 +59,7 @@ impl TransferRequest {
     /// Creates the request of an automatic transfer or a batch.
     pub(super) const fn without_initiator(intent: Intent) -> Self {
         Self {
+            position: Position::START,
             initiator: None,
             proposal: None,
             at: None,
@@ -76,6 +80,7 @@ impl TransferRequest {
     pub fn requested(requested: &Requested, time: Timestamp) -> Self {
         Self {
             intent: requested.intent.clone(),
+            position: Position::START,
             initiator: Some(requested.initiator),
             proposal: requested.proposal,
             at: Some(time),

@@ -247,6 +247,7 @@ mod tests {
         };
         TransferRequest {
             intent,
+            position: crate::Position::START,
             initiator: None,
             proposal: None,
             at: None,

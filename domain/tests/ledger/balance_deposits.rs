@@ -285,6 +285,17 @@ fn a_sweep_cannot_name_its_source_by_another_path() {
     assert_eq!(refusal.reason, reasons::internal_transfer_source_unknown());
 }
 
+/// Tron transactions carry it, so that one of them can't confirm two sweeps.
+#[test]
+fn each_transfer_has_the_position_of_its_request() {
+    let mut ledger = observed();
+    for n in [1, 2] {
+        ledger.run(Command::RequestInternalTransfer(requested(transfer(n), ETH, 25_000, 1_000)));
+        let request = ledger.state.transfers[&transfer(n)].request().unwrap();
+        assert_eq!(request.position, ledger.state.head.position);
+    }
+}
+
 #[test]
 fn a_gas_top_up_in_flight_is_no_surplus() {
     let mut ledger = gas_station::ledger_with_gas_station();

@@ -41,6 +41,7 @@ const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
 fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
     let request = TransferRequest {
         intent: intent.clone(),
+        position: strongroom_domain::Position::START,
         initiator: Some(INITIATOR),
         proposal: None,
         at: None,
@@ -82,8 +83,15 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
     let key = &key;
     let tokens = &tokens;
     let from = AddressPath::OMNIBUS;
-    let context =
-        WalletContext { active_wallet, key, tokens, from, transfer: None, intent: Some(intent) };
+    let context = WalletContext {
+        active_wallet,
+        key,
+        tokens,
+        from,
+        transfer: None,
+        position: None,
+        intent: Some(intent),
+    };
     let does = family.decode(&context, &planned.unsigned).unwrap();
     let amount = intent.amount_after_fee(planned.fee).unwrap();
     let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };

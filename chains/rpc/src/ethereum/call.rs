@@ -63,8 +63,10 @@ fn add_logged(
 }
 
 /// Returns the sender and the contract if the transaction is a contract call from one of our
-/// addresses. Plain transfers and `approve` calls are excluded. Sending the native asset to a
-/// token's contract counts as a call, because it can yield tokens.
+/// addresses. Plain transfers and `approve` calls are excluded.
+///
+/// The result determines a deposit's locator, so it must not depend on the policy's tokens.
+/// Otherwise a rescan under a new policy would record the same tokens again.
 fn caller_and_contract(
     transaction: &Transaction,
     payments: &mut PaymentCollector<'_>,
@@ -75,11 +77,9 @@ fn caller_and_contract(
     let contract = address(network, transaction.to.as_ref()?).ok()?;
     let input = transaction.input.as_ref()?;
     let data = hex::decode(input.trim_start_matches("0x")).ok()?;
-    let is_call = if data.is_empty() {
-        payments.tokens.credits_all(network, &contract)
-    } else {
-        read_transfer(&data).is_none() && !data.starts_with(&IERC20::approveCall::SELECTOR)
-    };
+    let is_call = !data.is_empty()
+        && read_transfer(&data).is_none()
+        && !data.starts_with(&IERC20::approveCall::SELECTOR);
     is_call.then_some((caller, contract))
 }
 

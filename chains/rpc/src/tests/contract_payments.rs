@@ -131,6 +131,19 @@ async fn a_missing_trace_is_reported_and_changes_no_other_deposit() {
     }
 }
 
+/// The node serves no balances, so the scan would fail if it looked for unlogged tokens.
+#[tokio::test]
+async fn admitting_a_token_does_not_turn_a_plain_payment_into_a_call() {
+    let (_, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
+    let mut block = evm_block();
+    block["transactions"][2]["from"] = json!(account(OURS));
+    block["transactions"][2]["input"] = json!("0x");
+    let endpoint = serve(evm_node(block, json!(receipts()), json!([trace(3, &[])]))).await;
+    let node = connect(Network::ETHEREUM, endpoint).unwrap();
+    let block = node.block(5, &tokens, &mut |address| address.as_str() == account(OURS)).await;
+    assert_eq!(block.unwrap().unwrap().arrivals.len(), 2);
+}
+
 #[tokio::test]
 async fn a_failed_receipt_overrules_the_trace() {
     let mut receipts = receipts();

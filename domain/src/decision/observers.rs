@@ -10,8 +10,8 @@
 
 use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
 use crate::{
-    Asset, DepositId, Digest, ErrorCode, Network, Refusal, State, Stream, Timestamp, UserId,
-    WalletId, approval_message,
+    Asset, DepositId, Digest, ErrorCode, Network, Refusal, State, Stream, Timestamp, TokenId,
+    UserId, WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::DepositSeen,
     governance::Role,
@@ -72,7 +72,7 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
     match fact {
         AttestedFact::Deposit(id) => {
             let seen = state.deposits.get(&id)?.seen()?;
-            hash_with_wallet(state, seen.wallet, seen)
+            hash_with_wallet(state, seen.wallet, &(seen, token_id(state, seen.asset)))
         }
         AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
@@ -96,9 +96,16 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
                 return None;
             }
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
-            hash_with_wallet(state, wallet, &(reserve.block.as_ref()?, &reserve.assets))
+            let assets = reserve.assets.iter().map(|held| (held, token_id(state, held.asset)));
+            hash_with_wallet(state, wallet, &(reserve.block.as_ref()?, assets.collect::<Vec<_>>()))
         }
     }
+}
+
+/// Returns the contract behind a token's name. A fork that enacts a vetoed policy could give the
+/// same name to a worthless contract.
+fn token_id(state: &State, asset: Asset) -> Option<&TokenId> {
+    Some(&state.policy().ok()?.tokens.get(asset)?.id)
 }
 
 /// Hashes `content` with the wallet's network, public key and confirmation depths. IDs alone are

@@ -496,6 +496,26 @@ fn an_attestation_is_invalid_for_reserves_with_a_reverted_deposit() {
 }
 
 #[test]
+fn an_attestation_is_bound_to_the_tokens_contract() {
+    let usdx = "ethereum-dev/usdx".parse().unwrap();
+    let with_deposit_of = |contract: &str| {
+        let mut ledger = observed_ledger();
+        crate::tokens::admit(&mut ledger, "treasury");
+        enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| {
+            let id = format!("erc20:0x{}", contract.repeat(40)).parse().unwrap();
+            let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
+            policy.tokens.0.insert(usdx, token);
+        });
+        let account = AccountId::derive(CLIENT, usdx);
+        let deposit = see(&mut ledger, DepositSeen { account, asset: usdx, ..ether_deposit() });
+        (ledger, AttestedFact::Deposit(deposit))
+    };
+    let (shown, fact) = with_deposit_of("1");
+    let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
+    with_deposit_of("2").0.refused(command, ErrorCode::AttestationInvalid);
+}
+
+#[test]
 fn an_attestation_is_bound_to_its_log() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));

@@ -526,6 +526,7 @@ views! {
         /// The address that holds the funds.
         address: String,
         /// The UTXO as `txid:vout`, on networks that have them.
+        #[schema(example = "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0")]
         utxo: Option<String>,
         /// The amount in base units.
         amount: String,

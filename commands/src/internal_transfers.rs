@@ -22,7 +22,7 @@ use simulations::Simulations;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, FundsModel, Intent,
+    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
     InternalTransferLimits, Network, Priority, Reason, Refusal, State, Stream, Timestamp, Tokens,
     TransferId, WalletId, check_rotation_complete,
     governance::Role,
@@ -376,9 +376,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
 fn starves_subsidies(limits: &InternalTransferLimits, load: &Load) -> bool {
     let gas = if load.gas_for.is_some() { load.amount } else { Amount::ZERO };
     let left = limits.budget.left(limits.total).saturating_sub(load.max_fee.saturating_add(gas));
-    load.asset.network().funds() == FundsModel::AccountWithNonce
-        && limits.rotation.is_none()
-        && left < limits.max_fee
+    load.asset.network().funds().has_nonces() && limits.rotation.is_none() && left < limits.max_fee
 }
 
 /// Whether a wallet has nothing to move, whatever that costs.

@@ -150,6 +150,21 @@ impl FundsModel {
         matches!(self, Self::Utxo)
     }
 
+    /// Whether each transaction of an address takes its next nonce.
+    pub const fn has_nonces(self) -> bool {
+        matches!(self, Self::AccountWithNonce)
+    }
+
+    /// Whether nodes can read a balance as of a past block, rather than only at their tip.
+    pub const fn has_past_balances(self) -> bool {
+        matches!(self, Self::AccountWithNonce)
+    }
+
+    /// Whether nodes report a balance without the block that it belongs to.
+    pub const fn has_undated_balances(self) -> bool {
+        matches!(self, Self::AccountWithExpiry)
+    }
+
     /// Whether every attempt of a transfer can incur its own fee, because a failed attempt consumes
     /// nothing that later ones need.
     pub const fn charges_each_attempt(self) -> bool {

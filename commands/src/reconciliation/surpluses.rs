@@ -12,8 +12,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Address, AddressPath, Amount, Command, DepositId, FundsModel, Network, Reason, State,
-    Timestamp,
+    Actor, Address, AddressPath, Amount, Command, DepositId, Network, Reason, State, Timestamp,
     attestation::AttestedFact,
     creditable_surplus, credited_account,
     deposit::{DepositOrigin, DepositSeen},
@@ -207,7 +206,7 @@ pub(super) fn balance_deposit(
     }
     let key =
         state.balance_key(wallet, &address, asset).ok_or_else(reasons::surplus_check_failed)?;
-    let is_undated = asset.network().funds() == FundsModel::AccountWithExpiry;
+    let is_undated = asset.network().funds().has_undated_balances();
     let heights = fresh.first_height.saturating_sub(if is_undated { MAX_BACKEND_LAG } else { 0 })
         ..=fresh.block.height;
     let creditable = creditable_surplus(state, key, surplus.balance, heights);

@@ -22,8 +22,8 @@ pub use tier::{ParticipantCounts, Tier};
 
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
-    ErrorCode, FundsModel, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId,
-    WalletId, max_internal_transfer_cost, reasons,
+    ErrorCode, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId, WalletId,
+    max_internal_transfer_cost, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -232,7 +232,7 @@ impl ActiveWallet {
     fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let balance = self.funds.balance()?;
         let network = self.network;
-        let has_nonces = network.funds() == FundsModel::AccountWithNonce;
+        let has_nonces = network.funds().has_nonces();
         if has_nonces != reserved.account_nonce.is_some() {
             let reason = if has_nonces {
                 reasons::nonce_required(network)

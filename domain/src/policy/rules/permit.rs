@@ -4,7 +4,6 @@
 //! other settings make impossible to withdraw.
 
 use super::{EffectKind, prelude::*};
-use crate::FundsModel;
 use lint::{assets, overlap};
 
 pub(super) struct Permit;
@@ -70,7 +69,7 @@ fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<Reason> {
             if !policy.confirmations.contains_key(&network) {
                 gaps.push(reasons::network_without_confirmations(network));
             }
-            let is_blocked = network.funds() == FundsModel::AccountWithNonce;
+            let is_blocked = network.funds().has_nonces();
             if is_blocked && !policy.gas_station.contains_key(&network) {
                 gaps.push(reasons::network_without_gas_station(network));
             }

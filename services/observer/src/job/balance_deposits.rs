@@ -4,7 +4,7 @@
 use super::{Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
 use std::time::Duration;
-use strongroom_domain::{Amount, FundsModel, State, deposit::DepositSeen};
+use strongroom_domain::{Amount, State, deposit::DepositSeen};
 use strongroom_rpc::{PastBalance, past_balance};
 use strongroom_worker::{Next, StepError};
 
@@ -23,7 +23,7 @@ impl Observer {
     ) -> Result<Option<Next>, StepError> {
         let DepositSeen { address, asset, amount, block, .. } = seen;
         // On other networks, nodes read balances at their tip, and report only final blocks.
-        let has_history = chain.network.funds() == FundsModel::AccountWithNonce;
+        let has_history = chain.network.funds().has_past_balances();
         let confirmations = if has_history { confirmations } else { 1 };
         let is_confirmed = chain.confirmed_height(confirmations).await? >= Some(block.height);
         let node = chain.node().as_ref();

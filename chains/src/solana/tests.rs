@@ -246,6 +246,15 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     }
 }
 
+#[test]
+fn a_payment_to_its_own_receipt_is_refused() {
+    let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let mut payment = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
+    payment.pays.as_mut().unwrap().to = payment.receipt();
+    let parsed = Transaction::parse(&payment.encode().unwrap(), payment.own, payment.transfer);
+    assert!(parsed.is_err_and(|error| error.to_string().contains("its own receipt")));
+}
+
 /// In a sweep, the deposit address signs for the funds and the omnibus address for the receipt. The
 /// omnibus address must pay the fee of a token sweep, and the deposit address that of a SOL sweep.
 #[test]

@@ -82,6 +82,9 @@ impl Transaction {
                            the transfer could pay again";
             return Err(bad(reason));
         }
+        if read.pays.as_ref().is_some_and(|pays| pays.to == read.receipt()) {
+            return Err(bad("it pays its own receipt, so the amount would also count as rent"));
+        }
         if read.encode()? == bytes {
             return Ok(read);
         }

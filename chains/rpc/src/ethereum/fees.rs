@@ -81,8 +81,8 @@ impl EthereumNode {
         };
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
-        let publishing = call_oracle(self, l1_fee).await?;
-        let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
+        let publishing = call_oracle(self, l1_fee, "latest").await?;
+        let other_costs = publishing.saturating_add(operator_fee(self, gas, "latest").await?);
         Ok(EthereumTxParams { next_base_fee, priority_fee, gas, other_costs })
     }
 }
@@ -101,21 +101,40 @@ pub(super) fn fee_model_check(network: Network) -> Option<ChainIdCheck> {
     })
 }
 
-/// Returns Optimism's operator fee for this much gas, which receipts omit. Uses the current price,
-/// because few nodes keep historical state and the price rarely changes.
-pub(super) async fn operator_fee(node: &EthereumNode, gas: u64) -> Result<u128, NodeError> {
-    call_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }).await
+/// Returns the operator fee that Optimism charged for `gas` at `height`, which receipts omit.
+///
+/// A later, higher price would overstate the fee, and the excess would be credited as a surplus. So
+/// a node that has pruned the block's state is enough only while the network charges none.
+pub(super) async fn paid_operator_fee(
+    node: &EthereumNode,
+    gas: u64,
+    height: u64,
+) -> Result<u128, NodeError> {
+    match operator_fee(node, gas, &format!("{height:#x}")).await {
+        Err(error @ NodeError::Rejected { .. }) => {
+            if operator_fee(node, gas, "latest").await? == 0 { Ok(0) } else { Err(error) }
+        }
+        fee => fee,
+    }
+}
+
+async fn operator_fee(node: &EthereumNode, gas: u64, block: &str) -> Result<u128, NodeError> {
+    call_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }, block).await
 }
 
 /// Calls a fee getter of [`ORACLE`], which exists only on networks like Optimism. Returns 0
 /// elsewhere, where gas is the only cost and the transaction itself caps it.
-async fn call_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128, NodeError> {
+async fn call_oracle(
+    node: &EthereumNode,
+    function: impl SolCall,
+    block: &str,
+) -> Result<u128, NodeError> {
     const METHOD: &str = "eth_call";
     if node.chain.network.caps_costs() {
         return Ok(0);
     }
     let call = json!({ "to": ORACLE, "data": Bytes::from(function.abi_encode()) });
-    let response: String = node.rpc.request(METHOD, json!([call, "latest"])).await?;
+    let response: String = node.rpc.request(METHOD, json!([call, block])).await?;
     let amount = parse_returned(&response);
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }
@@ -135,6 +154,8 @@ async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::serve;
+    use strongroom_chains::ethereum::Chain;
 
     /// Returns the tips for each priority if `count` blocks have the `usual` ones, and the rest
     /// have extreme ones.
@@ -150,5 +171,20 @@ mod tests {
         assert_eq!(tips([0, 5, 9], 20), [Some(5), Some(5), Some(9)]);
         assert_eq!(tips([0, 0, 0], 10), [None; 3]);
         assert_eq!(market_tip(&[], Priority::High), None);
+    }
+
+    #[tokio::test]
+    async fn a_paid_operator_fee_is_never_priced_at_a_later_block() {
+        let word = |wei: u8| json!(format!("0x{wei:064x}"));
+        let pruned = json!({ "code": -32_000, "message": "missing trie node" });
+        for (then, now, expected) in
+            [(word(3), 9, Some(3)), (pruned.clone(), 0, Some(0)), (pruned, 9, None)]
+        {
+            let responses =
+                vec![("eth_chainId", json!("0xa")), ("latest", word(now)), ("eth_call", then)];
+            let chain = Chain::for_network(Network::OPTIMISM).unwrap();
+            let node = EthereumNode::new(serve(responses).await, chain).unwrap();
+            assert_eq!(paid_operator_fee(&node, 21_000, 5).await.ok(), expected);
+        }
     }
 }

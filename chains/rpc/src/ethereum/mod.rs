@@ -178,7 +178,8 @@ impl EthereumNode {
     async fn cost(&self, receipt: &Receipt) -> Result<Amount, NodeError> {
         let too_high = || format!("{}: the fee exceeds 128 bits", receipt.outcome.id());
         let fee = receipt.fee().ok_or_else(|| self.rpc.malformed(RECEIPT, &too_high()))?;
-        Ok(Amount::new(fee.saturating_add(fees::operator_fee(self, receipt.gas_used.0).await?)))
+        let operator_fee = fees::paid_operator_fee(self, receipt.gas_used.0, receipt.at().height);
+        Ok(Amount::new(fee.saturating_add(operator_fee.await?)))
     }
 
     /// Prefetches a block's receipts, by txid. `eth_getLogs` would return less data, but its

@@ -308,8 +308,9 @@ const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
     )
     .optional(),
     read: |application, _, row| {
-        // Only a deposit's row has an origin.
-        let origin: Option<DepositOrigin> = row.read("origin")?;
+        // Only a deposit's row has an origin, and it has only the origin's name.
+        let maturing = [DepositOrigin::Coinbase, DepositOrigin::PegOut];
+        let origin = maturing.into_iter().find(|origin| origin.name() == row.text("origin"));
         let maturity = u64::from(origin.map_or(0, DepositOrigin::maturity));
         Ok(json!(confirmations_needed(application, row)?.map(|needed| needed.max(maturity))))
     },

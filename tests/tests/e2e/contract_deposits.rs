@@ -143,8 +143,12 @@ fn pay_clients(strongroom: &Deployment, house: &Custody, count: usize, gas: u64,
     let rows = |page: &Value| page["items"].as_array().unwrap().clone();
     desk.initiator().wait("/transactions?limit=500", TIMEOUT * 5, |page| {
         node.mine(1);
-        let is_swept =
-            |row: &&Value| row["state"] == "confirmed" && row["destination"] == house.address;
+        // As the idle chain's base fee falls, what a sweep left of its max fee is swept too.
+        let is_swept = |row: &&Value| {
+            row["state"] == "confirmed"
+                && row["destination"] == house.address
+                && row["amount"] == ETHER.to_string()
+        };
         rows(page).iter().filter(is_swept).count() == count
     });
     let deposits = rows(&desk.initiator().get("/deposits?limit=500").ok());

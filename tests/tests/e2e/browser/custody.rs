@@ -18,7 +18,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.accept_invitation(&strongroom, &secret, "ian");
     let wallet = format!("/wallets/{}", payment.custody.wallet);
     for (path, heading) in [
-        ("/", "Balances are not verified on chain"),
+        ("/", super::COVERAGE_HEADING),
         ("/withdrawals", "No withdrawals are in progress."),
         ("/deposits", "deposit"),
         ("/clients", "1 client"),

@@ -26,6 +26,10 @@ use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT};
 
+/// Occurs in the overview's heading both before and after the first on-chain comparison, which can
+/// finish at any point of a test.
+const COVERAGE_HEADING: &str = "chain";
+
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
 /// An amount in wei that needs all 18 decimals.

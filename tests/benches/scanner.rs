@@ -41,7 +41,7 @@ fn start_scanner(bus: &Bus, cursors: &Arc<MemoryCursors>, node: Arc<dyn ChainNod
 async fn main() {
     let seconds: u32 = std::env::var("BENCH_SECONDS").map_or(45, |text| text.parse().unwrap());
     let directory = tempfile::tempdir().unwrap();
-    let log = SqliteLog::open(&directory.path().join("log.db")).unwrap();
+    let log = SqliteLog::open(directory.path().join("log.db")).unwrap();
     let bus = Bus::open(Arc::new(log), clock).await.unwrap();
     let mut policy = withdrawal_policy(&[NETWORK]);
     policy.confirmations.insert(NETWORK, CONFIRMATIONS);

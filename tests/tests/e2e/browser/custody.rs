@@ -17,8 +17,10 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     let wallet = format!("/wallets/{}", payment.custody.wallet);
+    browser.goto(&strongroom.server.page("/"));
+    super::await_overview(&browser);
+    browser.assert_fits();
     for (path, heading) in [
-        ("/", super::COVERAGE_HEADING),
         ("/withdrawals", "No withdrawals are in progress."),
         ("/deposits", "deposit"),
         ("/clients", "1 client"),

@@ -26,10 +26,6 @@ use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT};
 
-/// Occurs in the overview's heading both before and after the first on-chain comparison, which can
-/// finish at any point of a test.
-const COVERAGE_HEADING: &str = "chain";
-
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
 /// An amount in wei that needs all 18 decimals.
@@ -60,4 +56,12 @@ fn add_many_clients(strongroom: &Deployment) {
         let path = format!("/accounts/{account}");
         desk.initiator().wait(&path, TIMEOUT, |response| response["account"]["available"] != "0");
     }
+}
+
+/// Waits for the overview of a solvent deployment. The first on-chain comparison can finish at any
+/// point of a test, so the heading is either of two.
+fn await_overview(browser: &strongroom_sandbox::browser::Browser) {
+    let heading = browser.await_text("h1", "chain");
+    let expected = ["Balances are not verified on chain", "All client assets are covered."];
+    assert!(expected.iter().any(|start| heading.starts_with(start)), "{heading}");
 }

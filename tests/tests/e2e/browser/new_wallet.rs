@@ -53,7 +53,7 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
 
     strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
     browser.goto(&strongroom.server.page("/"));
-    browser.await_text("h1", super::COVERAGE_HEADING);
+    super::await_overview(&browser);
     await_usable("0.5123");
     println!("clicks: see how much is held 0");
     browser.close(&[]);

@@ -111,7 +111,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     browser.tab_to("button[value='look']");
     browser.press(Key::Enter);
     browser.await_path("/");
-    browser.await_text("h1", super::COVERAGE_HEADING);
+    super::await_overview(&browser);
     browser.goto(&strongroom.server.page("/passkey"));
     browser.await_text("h1", "Create your passkey");
     browser.assert_fits();
@@ -120,7 +120,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/");
-    browser.await_text("h1", super::COVERAGE_HEADING);
+    super::await_overview(&browser);
     browser.goto(&strongroom.server.page("/withdrawals"));
     browser.assert_fits();
     browser.await_text("main", &NETWORK.symbol());

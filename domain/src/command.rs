@@ -18,7 +18,7 @@ use crate::{
     clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
-    governance::{Initialized, LogRolledBack},
+    governance::{Initialized, LogRolledBack, UserSuspended},
     key::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
@@ -89,6 +89,10 @@ pub enum Command {
     VetoProposal { proposal: ProposalId, user: UserId },
     /// A security officer activates a stricter policy immediately, without a quorum.
     TightenPolicy { policy: Policy, user: UserId },
+
+    // Users.
+    /// A security officer suspends a user or service account immediately.
+    SuspendUser(UserSuspended),
 
     // New keys.
     /// Opens a proposal to generate a new key in a key ceremony.

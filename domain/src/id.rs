@@ -69,6 +69,8 @@ ids! {
     SignerId,
     /// Identifies a freeze: a security officer's stop on transfers.
     FreezeId,
+    /// Identifies one suspension of a user or service account.
+    SuspensionId,
     /// Identifies a discrepancy that reconciliation found.
     DiscrepancyId,
     /// Identifies a data subject, a person or company whose data the compliance server holds: a

@@ -128,13 +128,13 @@ pub use decision::{
 };
 pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
-    creditable_surplus, explain_skipped, needs_sender_review,
+    counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
 };
 pub use decision::{SubsidyHeadroom, can_subsidize};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
-    SignerId, SubjectId, TransferId, UserId, WalletId,
+    SignerId, SubjectId, SuspensionId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest, Priority};
 pub use network::{FundsModel, Network, NetworkClass, NetworkError, PublicNames, SignatureKind};

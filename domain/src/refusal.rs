@@ -61,6 +61,8 @@ error_codes! {
     EntrySize = "entry_size",
     /// The user is unknown or lacks the required role.
     RoleMissing = "role_missing",
+    /// A security officer has suspended the user or service account. A quorum can reinstate it.
+    UserSuspended = "user_suspended",
     /// The policy is malformed, or doesn't have the next version.
     PolicyInvalid = "policy_invalid",
     /// A rule of the policy in force denies the request. The reason names the rule.

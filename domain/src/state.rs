@@ -20,7 +20,7 @@ use crate::{
     counterparties::Counterparties,
     deposit::{BalanceIndex, Deposit, DepositEvent, DepositSeen},
     freeze::Freezes,
-    governance::Governance,
+    governance::{Governance, GovernanceEvent},
     key::Key,
     labels::Labels,
     lists::SanctionsLists,
@@ -297,7 +297,11 @@ impl State {
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
                 self.reconciliation.attestations.discard_all();
-                self.governance.evolve(event, time)
+                self.governance.evolve(event, time)?;
+                if let GovernanceEvent::UserSuspended(suspended) = event {
+                    self.discard_votes(suspended.user);
+                }
+                Ok(())
             }
             (Stream::Proposal(id), Event::Proposal(event)) => self.apply_proposal(id, event, time),
             (Stream::Account(id), Event::Account(event)) => self.apply_account(id, event, time),
@@ -340,6 +344,20 @@ impl State {
             }
             (_, event) => {
                 Err(Corrupt { aggregate: "stream", state: "of another kind", event: event.kind() })
+            }
+        }
+    }
+
+    /// Discards a suspended user's votes on open proposals, except recovery proposals. An attacker
+    /// may have cast them, so they don't count again after a reinstatement.
+    fn discard_votes(&mut self, user: UserId) {
+        let Ok(governance) = self.governance.in_force() else { return };
+        for id in self.opened_at.keys() {
+            if let Some(Proposal::Open(votes)) = self.proposals.get_mut(id)
+                && !governance.is_recovery(&votes.opened.subject)
+            {
+                votes.approvals.remove(&user);
+                votes.rejections.remove(&user);
             }
         }
     }

@@ -555,6 +555,8 @@ fn changes_witnesses(event: &Event) -> bool {
         GovernanceEvent::Initialized(_)
         | GovernanceEvent::PolicyChanged(_)
         | GovernanceEvent::PolicyTightened(_)
+        | GovernanceEvent::UserSuspended(_)
+        | GovernanceEvent::UserReinstated(_)
         | GovernanceEvent::LogRolledBack(_) => false,
     }
 }

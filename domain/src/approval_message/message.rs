@@ -9,7 +9,7 @@
 use crate::{
     AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, Digest,
     DiscrepancyId, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId,
-    SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
+    SubjectId, SuspensionId, Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     attestation::AttestedFact,
     call::Function,
     freeze::FreezeScope,
@@ -303,6 +303,7 @@ macro_rules! validated {
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
+    SuspensionId,
     TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, AttestedFact, FreezeScope,
 }
 

@@ -74,6 +74,11 @@ pub struct VerifiedVote {
 }
 
 impl VerifiedVote {
+    /// Returns who voted, and how.
+    pub(crate) const fn cast(&self) -> (UserId, Vote) {
+        (self.signed.approver, self.signed.vote)
+    }
+
     /// Returns whether the vote is part of a bulk approval.
     pub(crate) const fn is_bulk(&self) -> bool {
         self.is_bulk
@@ -151,11 +156,12 @@ pub(crate) fn verify_bulk_approval(
 }
 
 /// Checks that the voter has the approver role, that the key is enrolled for them, and that it
-/// signed `text`.
+/// signed `text`. Whether a suspension excludes the vote depends on the proposal, so the caller
+/// checks that.
 fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<VerifiedVote, Refusal> {
     let SignedVote { approver, ref key, ref evidence, .. } = *signed;
     let user =
-        state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
+        state.governance.in_force()?.enrolled_with(approver, crate::governance::Role::Approver)?;
     let Some(key) = user.approval_key(key) else {
         return ErrorCode::ApprovalKeyUnknown
             .refuse(reasons::vote_key_not_enrolled(key.to_string(), approver));

@@ -374,7 +374,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
 }
 
 /// Checks that the approvals that still count satisfy `quorums`. An approval counts if its user is
-/// not the initiator, is still an approver, and still has the key that signed it.
+/// not the initiator, is still an approver, isn't suspended, and still has the key that signed it.
 ///
 /// Signatures are not verified here. That happened when each vote was replayed, and once per bulk
 /// approval.
@@ -382,7 +382,8 @@ fn check_quorums(state: &State, votes: &Votes, quorums: &Quorums) -> Result<(), 
     let governance = state.governance.in_force()?;
     let initiator = votes.opened.initiator;
     let counts = |approval: &&Approved| {
-        approval.approver != initiator && governance.counts(approval.approver, &approval.key)
+        approval.approver != initiator
+            && governance.counts(approval.approver, &approval.key, &votes.opened.subject)
     };
     let counted: BTreeSet<_> =
         votes.approvals.values().filter(counts).map(|approval| approval.approver).collect();

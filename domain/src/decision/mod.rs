@@ -64,7 +64,7 @@ pub use observers::{
     missing_observers,
 };
 pub use own_node::node_headroom;
-pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
+pub use proposal::{can_vote, counted_voters, is_void as is_proposal_void, proposal_context};
 pub use request::evaluate_policy;
 pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
 pub use rotation::check_rotation_complete;
@@ -164,6 +164,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
                 user,
                 policy,
             }))
+        }
+        C::SuspendUser(suspended) => {
+            state.decide_governance(governance::Command::Suspend(suspended))
         }
         C::RequestKey { proposal, plan, cosigners, initiator, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };

@@ -35,6 +35,7 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
         return ErrorCode::RoleMissing
             .refuse(reasons::observer_role_required(signed.service_account));
     };
+    governance.suspensions.check(observer.id)?;
     if facts.len() > MAX_FACTS {
         return Err(invalid(reasons::attestation_too_large(MAX_FACTS)));
     }

@@ -3,14 +3,14 @@
 //! A *proposal* asks one or more quorums of approvers to approve a [`Subject`], such as a
 //! withdrawal or a policy change. Its initiator can't vote (maker-checker). Votes are counted
 //! against the current governance configuration, so a vote *lapses* if its approver loses the role
-//! or the key that signed it. A proposal that too few users can still approve is *void*.
+//! or the key that signed it, or is suspended. A proposal that too few users can still approve is *void*.
 //!
 //! What each kind of subject does once approved is in `proposal/kinds/`.
 
 use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
     ErrorCode, Event, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
-    approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
+    approval_message::{self, ProposalContext, SignedVote, VerifiedVote, Vote},
     governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
@@ -27,6 +27,8 @@ use uuid::Uuid;
 const MAX_OPEN_PROPOSALS: usize = 1_000;
 /// The maximum number of open policy proposals per user. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
+/// The maximum number of open recovery proposals per suspended user, who may be an attacker.
+const MAX_OPEN_RECOVERIES: usize = 5;
 
 /// The ID, initiator (a user or the server) and expiry of a proposal that is about to be opened.
 #[derive(Clone, Copy)]
@@ -71,17 +73,24 @@ fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Resu
     let ids = (initiator, ProposalId(Uuid::nil()))..=(initiator, ProposalId(Uuid::max()));
     let open_proposals = state.open_proposals.range(ids);
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
-    let is_open_policy = |(_, id): &&(UserId, ProposalId)| {
-        let votes = state.proposal(*id).votes();
-        votes.is_some_and(|votes| is_policy(&votes.opened.subject))
+    let subjects = open_proposals.clone().filter_map(|(_, id)| state.proposal(*id).votes());
+    let count = |is_counted: &dyn Fn(&Subject) -> bool| {
+        subjects.clone().filter(|votes| is_counted(&votes.opened.subject)).count()
     };
-    if open_proposals.clone().count() >= MAX_OPEN_PROPOSALS {
+    if open_proposals.count() >= MAX_OPEN_PROPOSALS {
         return ErrorCode::CountLimit
             .refuse(reasons::open_proposal_limit_reached(initiator, MAX_OPEN_PROPOSALS));
     }
-    if is_policy(subject) && open_proposals.filter(is_open_policy).count() >= MAX_OPEN_POLICIES {
+    if is_policy(subject) && count(&is_policy) >= MAX_OPEN_POLICIES {
         return ErrorCode::CountLimit
             .refuse(reasons::open_policy_proposal_limit_reached(initiator, MAX_OPEN_POLICIES));
+    }
+    let governance = state.governance.in_force()?;
+    if governance.suspensions.get(initiator).is_some()
+        && count(&|subject| governance.is_recovery(subject)) >= MAX_OPEN_RECOVERIES
+    {
+        return ErrorCode::CountLimit
+            .refuse(reasons::recovery_proposal_limit_reached(initiator, MAX_OPEN_RECOVERIES));
     }
     Ok(())
 }
@@ -133,6 +142,8 @@ pub(super) fn record_vote(
     now: Timestamp,
 ) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
+    let (approver, vote) = verified.cast();
+    check_suspensions(state.governance.in_force()?, &votes.opened, approver, vote)?;
     let approvers = approvers(state, votes)?;
     let events =
         state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
@@ -151,6 +162,22 @@ pub(super) fn record_vote(
     let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
     let events = events.and(action.execute(state, &approved)?);
     Ok(if action.stays_approved() { events } else { events.and(fulfilled(id)) })
+}
+
+/// Refuses a suspended approver's vote, and the approval of what a suspended user requested: either
+/// may come from a stolen device. Recovery proposals are exempt.
+fn check_suspensions(
+    governance: &ActiveGovernance,
+    opened: &Opened,
+    approver: UserId,
+    vote: Vote,
+) -> Result<(), Refusal> {
+    let Opened { subject, initiator, .. } = opened;
+    governance.check_may_act_on(approver, subject)?;
+    if vote == Vote::Approve && governance.check_may_act_on(*initiator, subject).is_err() {
+        return ErrorCode::UserSuspended.refuse(reasons::initiator_suspended(*initiator));
+    }
+    Ok(())
 }
 
 /// Returns the event that closes a proposal whose approved action has been carried out.
@@ -176,17 +203,26 @@ fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     })
 }
 
-/// Returns the users whose votes no longer count, because they have lost the approver role or the
-/// key that they signed with.
+/// Returns the users whose votes no longer count, because they are suspended, or have lost the
+/// approver role or the key that they signed with.
 fn invalidated(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
     let approved = votes.approvals.values().map(|vote| (vote.approver, &vote.key));
     let rejections = votes.rejections.values().map(|vote| (vote.approver, &vote.key));
-    let invalidated =
-        approved.chain(rejections).filter(|(user, key)| !governance.counts(*user, key));
+    let invalidated = approved
+        .chain(rejections)
+        .filter(|(user, key)| !governance.counts(*user, key, &votes.opened.subject));
     invalidated.map(|(user, _)| user).collect()
 }
 
-/// Checks that `user` is eligible to vote on the proposal at `now`. They may still lack an approval
+/// Returns the users whose votes on a proposal still count, or `None` if it is closed.
+pub fn counted_voters(state: &State, id: ProposalId) -> Option<BTreeSet<UserId>> {
+    let votes = state.proposal(id).votes()?;
+    let invalidated = invalidated(state.governance.in_force().ok()?, votes);
+    let voters = votes.approvals.keys().chain(votes.rejections.keys());
+    Some(voters.filter(|user| !invalidated.contains(user)).copied().collect())
+}
+
+/// Checks that `user` is eligible to approve the proposal at `now`. They may still lack an approval
 /// key to sign with.
 ///
 /// # Errors
@@ -203,7 +239,8 @@ pub fn can_vote(
     let governance = state.governance.in_force()?;
     check_auto_approver(governance, &votes.opened.subject, user)?;
     votes.check_approver(user, invalidated(governance, votes).contains(&user), now)?;
-    governance.may(user, &[Role::Approver])?;
+    governance.check_role(user, &[Role::Approver])?;
+    check_suspensions(governance, &votes.opened, user, Vote::Approve)?;
     check_current(governance, &votes.opened)
 }
 

@@ -33,6 +33,7 @@ pub(super) fn find(state: &State, discrepancy: DiscrepancyFound) -> DecisionResu
 pub(super) fn resolve(state: &State, resolved: DiscrepancyResolved) -> DecisionResult {
     let owner = state.reconciliation.get(resolved.discrepancy).map(|discrepancy| discrepancy.owner);
     let governance = state.governance.in_force()?;
+    governance.suspensions.check(resolved.user)?;
     // A security officer can stand in, because the owner may have left the institution.
     if owner.is_some_and(|owner| owner != resolved.user)
         || !governance.users.contains_key(&resolved.user)

@@ -158,6 +158,7 @@ impl ActiveGovernance {
                 if self.users.remove(user).is_none() {
                     return refuse(reasons::user_not_enrolled(*user));
                 }
+                self.suspensions.lift(*user);
             }
             UserChange::ChangeRights { user, roles, groups } => {
                 let user = self.user(*user)?;
@@ -195,6 +196,7 @@ impl ActiveGovernance {
                 if self.service_accounts.remove(service_account).is_none() {
                     return refuse(reasons::service_account_not_enrolled(*service_account));
                 }
+                self.suspensions.lift(*service_account);
             }
             UserChange::ChangeQuorums(quorums) => {
                 if self.quorums == *quorums {
@@ -246,7 +248,7 @@ impl ActiveGovernance {
     }
 
     /// Whether `id` belongs to a user or a service account. They share one ID space.
-    fn has_id(&self, id: UserId) -> bool {
+    pub(super) fn has_id(&self, id: UserId) -> bool {
         self.users.contains_key(&id) || self.service_accounts.contains_key(&id)
     }
 

@@ -4,7 +4,7 @@
 use super::{
     GenesisSignature, GovernanceConfig, Rollback, RollbackSignature, SignerChange, UserChange,
 };
-use crate::{ProposalId, UserId, event::events, policy::Policy};
+use crate::{ProposalId, SuspensionId, UserId, event::events, policy::Policy};
 
 events! {
     GovernanceEvent:
@@ -41,6 +41,28 @@ events! {
         pub proposal: ProposalId,
         /// The change that took effect.
         pub change: UserChange,
+    }
+
+    /// A security officer suspended a user or service account, with immediate effect.
+    pub struct UserSuspended = "governance.user_suspended" {
+        /// The new suspension's ID.
+        pub suspension: SuspensionId,
+        /// The user or service account that is suspended.
+        pub user: UserId,
+        /// The security officer.
+        pub officer: UserId,
+        /// Why. Must not contain personal data, because the log is never erased.
+        pub reason: String,
+    }
+
+    /// A quorum lifted a suspension.
+    pub struct UserReinstated = "governance.user_reinstated" {
+        /// The suspension that was lifted.
+        pub suspension: SuspensionId,
+        /// The user or service account that was suspended.
+        pub user: UserId,
+        /// The proposal that the quorum approved.
+        pub proposal: ProposalId,
     }
 
     /// A quorum enrolled or retired a signer.

@@ -5,7 +5,8 @@
 //! hash, so the initial configuration can't be substituted afterward.
 
 use super::{
-    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Role, User, Witnessing, invalid,
+    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Role, Suspensions, User,
+    Witnessing, invalid,
 };
 use crate::{
     Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
@@ -128,6 +129,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),
             users: governance.users.iter().map(|user| (user.id, user.clone())).collect(),
             service_accounts: BTreeMap::new(),
+            suspensions: Suspensions::default(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             builds: BTreeMap::new(),
             quorums: governance.quorums.clone(),

@@ -3,8 +3,8 @@
 //!
 //! The genesis entry sets the initial configuration, and nearly every decision consults the current
 //! one, [`ActiveGovernance`]. Changing it requires a quorum, except that a single security officer
-//! can *tighten* the policy: replace it with one that allows nothing new. It contains no personal
-//! names and no secrets.
+//! can *tighten* the policy: replace it with one that allows nothing new. An officer can also
+//! *suspend* a user. The aggregate contains no personal names and no secrets.
 
 mod change;
 mod enrollment_file;
@@ -16,6 +16,7 @@ mod rights;
 mod rollback;
 mod service_account;
 mod signers;
+mod suspension;
 mod user;
 mod witnessing;
 
@@ -29,6 +30,7 @@ pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
 pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub use signers::{Enrollment, SignerChange, SignerConnectivity};
+pub use suspension::{Suspension, Suspensions};
 pub use user::{Role, User};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
@@ -65,6 +67,8 @@ pub struct ActiveGovernance {
     pub users: BTreeMap<UserId, User>,
     /// The enrolled service accounts. Their IDs never collide with those of `users`.
     pub service_accounts: BTreeMap<UserId, ServiceAccount>,
+    /// The users and service accounts that a security officer has suspended. They stay enrolled.
+    pub suspensions: Suspensions,
     /// The enrolled signers. Retired ones are removed.
     pub signers: BTreeMap<SignerId, Enrollment>,
     /// The SHA-256 and name of each build that signers may run. If empty, any build is admitted.
@@ -96,6 +100,10 @@ pub enum Command {
     Tighten(PolicyTightened),
     /// Applies a [`UserChange`].
     ChangeUsers(UsersChanged),
+    /// Suspends a user on one security officer's authority.
+    Suspend(UserSuspended),
+    /// Lifts a suspension, which the caller has found to be in force.
+    Reinstate(UserReinstated),
     /// Enrolls or retires a signer.
     ChangeSigners(SignersChanged),
     /// Continues the log from its last surviving entry, after later entries were lost.
@@ -131,8 +139,15 @@ impl ActiveGovernance {
     ///
     /// # Errors
     ///
-    /// [`ErrorCode::RoleMissing`] if the user is unknown or lacks the role.
+    /// [`ErrorCode::RoleMissing`] if the user is unknown or lacks the role, and
+    /// [`ErrorCode::UserSuspended`] if they are suspended.
     pub fn require_role(&self, user: UserId, role: Role) -> Result<&User, Refusal> {
+        self.suspensions.check(user)?;
+        self.enrolled_with(user, role)
+    }
+
+    /// Like [`Self::require_role`], but accepts a suspended user.
+    pub(crate) fn enrolled_with(&self, user: UserId, role: Role) -> Result<&User, Refusal> {
         self.users.get(&user).filter(|user| user.roles.contains(&role)).ok_or_else(|| {
             Refusal::new(ErrorCode::RoleMissing, reasons::role_required(user, &[role]))
         })
@@ -249,6 +264,11 @@ impl Aggregate for Governance {
                 governance.after(&changed.change)?;
                 Ok(vec![changed.into()])
             }
+            (Some(governance), Command::Suspend(suspended)) => {
+                governance.check_suspension(&suspended)?;
+                Ok(vec![suspended.into()])
+            }
+            (Some(_), Command::Reinstate(reinstated)) => Ok(vec![reinstated.into()]),
             (Some(governance), Command::ChangeSigners(changed)) => {
                 // As above, this only validates.
                 governance.with_signer_change(&changed.change)?;
@@ -284,6 +304,12 @@ impl Aggregate for Governance {
             }
             (Some(governance), GovernanceEvent::UsersChanged(changed)) => {
                 governance.change(&changed.change).map_err(|_| corrupt())?;
+            }
+            (Some(governance), GovernanceEvent::UserSuspended(suspended)) => {
+                governance.suspensions.impose(suspended, time);
+            }
+            (Some(governance), GovernanceEvent::UserReinstated(reinstated)) => {
+                governance.suspensions.lift(reinstated.user);
             }
             (Some(governance), GovernanceEvent::SignersChanged(changed)) => {
                 governance.change_signers(&changed.change).map_err(|_| corrupt())?;

@@ -16,7 +16,8 @@ use crate::{
 use std::collections::BTreeSet;
 
 impl ActiveGovernance {
-    /// Returns the members of each group who can vote: approvers with at least one approval key.
+    /// Returns the members of each group: approvers with at least one approval key. Suspended ones
+    /// remain members, so that a suspension changes no quorum.
     pub fn groups(&self) -> Groups {
         self.groups_of(User::can_approve)
     }
@@ -51,18 +52,26 @@ impl ActiveGovernance {
         self.users.get(&user).is_some_and(User::can_approve)
     }
 
-    /// Whether a vote that `user` signed with `key` still counts: they are still an approver, and
-    /// the key is still theirs.
-    pub fn counts(&self, user: UserId, key: &Bytes) -> bool {
-        self.require_role(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
+    /// Whether a vote on `subject` that `user` signed with `key` still counts: they are still an
+    /// approver, the key is still theirs, and no suspension excludes them.
+    pub fn counts(&self, user: UserId, key: &Bytes, subject: &Subject) -> bool {
+        self.enrolled_with(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
+            && self.check_may_act_on(user, subject).is_ok()
     }
 
     /// Checks that the user or service account has at least one of `roles`.
     ///
     /// # Errors
     ///
-    /// [`ErrorCode::RoleMissing`] if it has none of them or is unknown.
+    /// [`ErrorCode::RoleMissing`] if it has none of them or is unknown, and
+    /// [`ErrorCode::UserSuspended`] if it is suspended.
     pub fn may(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
+        self.suspensions.check(id)?;
+        self.check_role(id, roles)
+    }
+
+    /// Like [`Self::may`], but accepts a suspended user or service account.
+    pub(crate) fn check_role(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
         let user_roles = self.users.get(&id).map(|user| &user.roles);
         let own_roles = user_roles.or_else(|| {
             self.service_accounts.get(&id).map(|service_account| &service_account.roles)
@@ -77,8 +86,10 @@ impl ActiveGovernance {
     ///
     /// # Errors
     ///
-    /// [`ErrorCode::RoleMissing`] if it lacks the initiator roles for this kind of proposal.
+    /// [`ErrorCode::RoleMissing`] if it lacks the initiator roles for this kind of proposal, or the
+    /// error of [`Self::check_may_act_on`].
     pub fn check_may_propose(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
+        self.check_may_act_on(id, subject)?;
         // The only transfers that the server proposes are refills of wallets that run low.
         if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());
@@ -88,14 +99,14 @@ impl ActiveGovernance {
         if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
             return Ok(());
         }
-        self.may(id, subject.initiator_roles())
+        self.check_role(id, subject.initiator_roles())
     }
 
     fn adds_passkey_of_officer(&self, subject: &Subject) -> bool {
         matches!(
             subject,
             Subject::Users(UserChange::AddKey { user, key: ApprovalKey::WebAuthn { .. } })
-                if self.require_role(*user, Role::Compliance).is_ok()
+                if self.enrolled_with(*user, Role::Compliance).is_ok()
         )
     }
 
@@ -232,7 +243,7 @@ impl ActiveGovernance {
             quorums.check().map_err(|refusal| refusal.reason)?;
         }
         let can_be_initiator = |id: &UserId| {
-            Subject::KINDS.iter().any(|kind| self.may(*id, kind.initiator_roles).is_ok())
+            Subject::KINDS.iter().any(|kind| self.check_role(*id, kind.initiator_roles).is_ok())
         };
         for initiator in quorums.users().into_iter().filter(can_be_initiator) {
             if !quorums.reachable_without(&[initiator].into()) {

@@ -72,6 +72,7 @@ impl ActiveGovernance {
             return ErrorCode::RoleMissing
                 .refuse(reasons::not_a_compliance_server(signed.service_account));
         };
+        self.suspensions.check(service_account.id)?;
         if approval_message::verify(&service_account.key, text, &signed.signature) {
             return Ok(());
         }

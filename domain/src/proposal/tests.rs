@@ -78,6 +78,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
         users: [(approver.id, approver)].into(),
         signers: BTreeMap::new(),
         service_accounts: BTreeMap::new(),
+        suspensions: crate::governance::Suspensions::default(),
         builds: BTreeMap::new(),
         quorums: GovernanceQuorums {
             policy: Vec::new(),

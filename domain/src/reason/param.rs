@@ -4,7 +4,7 @@ use super::Reason;
 use crate::{
     AccountId, Address, Amount, Asset, BlockHash, ClientId, Date, DepositId, Digest, DiscrepancyId,
     ErrorCode, FreezeId, KeyId, LogId, Network, Position, ProposalId, ScreeningId, SignerId,
-    SubjectId, Timestamp, TokenId, TransferId, Txid, UserId, WalletId,
+    SubjectId, SuspensionId, Timestamp, TokenId, TransferId, Txid, UserId, WalletId,
     governance::Role,
     labels::LabelTarget,
     policy::{EffectKind, Label, TimeSpan},
@@ -125,7 +125,7 @@ params! {
     String => |text| ReasonParam::Text(text);
     &str, Address, Asset, BlockHash, Date, DepositId, Digest, DiscrepancyId, EffectKind, ErrorCode,
     FreezeId, KeyId, Label, LogId, Network, OutPoint, ProposalId, ScreeningCheck, ScreeningId,
-    SubjectId, TokenId, TransferId, Txid => |value| ReasonParam::Text(value.to_string());
+    SubjectId, SuspensionId, TokenId, TransferId, Txid => |value| ReasonParam::Text(value.to_string());
 }
 
 impl<T: IntoReasonParam + Clone> IntoReasonParam for &T {

@@ -52,6 +52,7 @@ catalog! {
     signer_request,
     signer_status,
     signing_failures,
+    suspensions,
     transaction_check,
     transfer,
     verification,

@@ -42,6 +42,8 @@ pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
             Some((&tightened.policy, Value::Null, json!(tightened.user)))
         }
         GovernanceEvent::UsersChanged(_)
+        | GovernanceEvent::UserSuspended(_)
+        | GovernanceEvent::UserReinstated(_)
         | GovernanceEvent::SignersChanged(_)
         | GovernanceEvent::LogRolledBack(_) => None,
     }

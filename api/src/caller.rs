@@ -14,8 +14,11 @@ pub const STEP_UP_S: u64 = 5 * 60;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
     pub user: UserId,
-    /// Roles that both the governance configuration and the credential give.
+    /// Roles that both the governance configuration and the credential give. Empty while the user
+    /// is suspended, so that every check of a role fails closed.
     pub roles: BTreeSet<Role>,
+    /// For a suspended user, the roles that they would have. They count only for recovery proposals.
+    pub suspended_roles: Option<BTreeSet<Role>>,
     /// The only clients whose data the caller may use. `None`: all.
     pub clients: Option<BTreeSet<ClientId>>,
     pub via: Credential,
@@ -54,6 +57,12 @@ impl Credential {
 }
 
 impl Caller {
+    /// Returns the caller as a suspension leaves them.
+    #[must_use]
+    pub fn suspended(self) -> Self {
+        Self { roles: BTreeSet::new(), suspended_roles: Some(self.roles), ..self }
+    }
+
     /// Returns whether a user has proved within the last [`STEP_UP_S`] seconds who they are.
     pub fn stepped_up(&self) -> bool {
         match &self.via {

@@ -8,7 +8,7 @@ use crate::{
     AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand,
     ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo, enrollment_file,
     explain_refusal, follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
-    policy::PolicyCommand, rollback::LogCommand, wait_for,
+    policy::PolicyCommand, rollback::LogCommand, user::UserCommand, wait_for,
 };
 
 /// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
@@ -41,6 +41,8 @@ enum Command {
     Key(WithUserConfig<KeyCommand>),
     /// Quarantine, release, enroll and retire signers.
     Signer(WithUserConfig<SignerCommand>),
+    /// Suspend and reinstate users and service accounts.
+    User(WithUserConfig<UserCommand>),
     /// Sign prices.
     #[command(subcommand)]
     Price(PriceCommand),
@@ -86,6 +88,7 @@ impl Command {
             Self::Invite(invite) => invite.run(stdout),
             Self::Key(key) => key.command.run(&key.config, stdout),
             Self::Signer(signer) => signer.command.run(&signer.config, stdout),
+            Self::User(user) => user.command.run(&user.config, stdout),
             Self::Price(PriceCommand::Follow(prices)) => prices.run(),
             Self::Demo(demo) => demo.run(),
             Self::Policy(policy) => policy.run(stdout),

@@ -162,7 +162,9 @@ impl AutoApprover {
 
     fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
         let key = json!(self.key.public().public());
-        let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key));
+        // A suspension discards votes, so they are cast again after the reinstatement.
+        let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key))
+            && !list(proposal, "lapsed_voters").any(|user| *user == self.own_id);
         let is_asked = list(proposal, "group").any(|user| *user == self.own_id);
         let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book_transfer");
         let id = proposal.get("proposal")?.as_str()?.parse().ok()?;

@@ -51,6 +51,7 @@ mod reserves;
 mod rollback;
 mod signer;
 mod terminal;
+mod user;
 mod user_config;
 mod wallet;
 

@@ -128,7 +128,7 @@ const MAX_NAMES: usize = 4;
 
 /// The names of those who can still vote. `None` if one of them has no name, or if there are many.
 pub(super) fn missing_approvers(names: &UserNames, proposal: &Row) -> Option<String> {
-    let votes = proposal.rows("votes");
+    let votes = counted_votes(proposal);
     let has_voted = |id: &str| votes.iter().any(|vote| vote.text("approver") == id);
     let group = proposal.texts("group").into_iter();
     let missing = group.filter(|id| *id != proposal.text("initiator") && !has_voted(id));
@@ -192,14 +192,26 @@ pub(super) fn title(proposal: &Row) -> String {
             Some(_) | None => "Lift a freeze".to_owned(),
         },
         "users" => "Change of users".to_owned(),
+        "reinstate" => "Reinstate suspended users".to_owned(),
         kind => words(kind),
     }
+}
+
+/// Returns a proposal's votes, without those that have lapsed.
+fn counted_votes(proposal: &Row) -> Vec<Row> {
+    let mut votes = proposal.rows("votes");
+    votes.retain(|vote| !has_lapsed(proposal, vote));
+    votes
+}
+
+fn has_lapsed(proposal: &Row, vote: &Row) -> bool {
+    proposal.texts("lapsed_voters").contains(&vote.text("approver"))
 }
 
 /// Says how many users approved, such as `1 of 2 approved.`
 pub(super) fn approval_count(proposal: &Row) -> String {
     // An approver whose key was replaced can vote twice. Then only the last vote counts.
-    let votes = proposal.rows("votes");
+    let votes = counted_votes(proposal);
     let last_votes: BTreeMap<_, _> =
         votes.iter().map(|vote| (vote.text("approver"), vote.text("vote"))).collect();
     let approvals = last_votes.values().filter(|vote| **vote == "approve").count();

@@ -19,7 +19,8 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{
-    State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget, policy::Policy,
+    ErrorCode, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
+    policy::Policy,
 };
 use strongroom_projections::{CLIENTS, Row, WALLETS};
 use strongroom_service::clock;
@@ -407,12 +408,17 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
         let to = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
         return Redirect::to(&format!("/sign-in?to={to}")).into_response();
     }
+    let body = to_bytes(response.into_body(), MAX_PROBLEM_BYTES).await.unwrap_or_default();
+    let fields = serde_json::from_slice::<serde_json::Value>(&body).unwrap_or_default();
+    let is_suspended = fields.get("code").is_some_and(|code| code == ErrorCode::UserSuspended.id());
+    if is_suspended && address.is_some() && uri.path() != "/suspensions" {
+        return Redirect::to("/suspensions").into_response();
+    }
     // Every user begins at `/`, which shows funds. Administrators can't see these, so they begin
     // elsewhere.
     if status == StatusCode::FORBIDDEN && uri.path() == "/" {
         return Redirect::to("/security").into_response();
     }
-    let body = to_bytes(response.into_body(), MAX_PROBLEM_BYTES).await.unwrap_or_default();
     let mut problem = serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| {
         ProblemText { title: "This page can't be shown".to_owned(), detail: status.to_string() }
     });

@@ -61,6 +61,7 @@ mod search;
 mod security;
 pub mod sign_in;
 mod sign_ins;
+mod suspensions;
 mod users;
 mod wallets;
 mod withdrawal;
@@ -121,6 +122,7 @@ static PAGES: &[PageRoute] = &[
     page("Rules", "Destinations", "/destinations", || get(destinations::page)),
     page("Rules", "Users", "/users", || get(users::list)),
     page("Rules", "Users", "/users/{id}", || get(users::user)),
+    page("Rules", "Suspensions", "/suspensions", || get(suspensions::page)),
     page("Security", "Status", "/security", || get(security::page)),
     page("Security", "Log", "/security/log", || get(log::page)),
     page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),

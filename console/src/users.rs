@@ -208,7 +208,9 @@ fn role_verbs(roles: &[String]) -> String {
 }
 
 fn status(user: &UserView) -> Markup {
-    if user.invited {
+    if user.suspended {
+        state_as(Tone::Held, "Suspended")
+    } else if user.invited {
         state_as(Tone::Waits, if user.has_passkey { "Invited again" } else { "Invited" })
     } else if lacks_key(user) {
         state_as(Tone::Held, "Can’t approve")

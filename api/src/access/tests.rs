@@ -26,7 +26,7 @@ async fn a_token_has_its_users_roles_until_it_is_revoked() {
     let tokens = ApiTokens(state);
     let (text, id) = tokens.issue(grant(), NOW).await.unwrap();
     let presented = TokenParts::read(text.expose()).unwrap();
-    assert_eq!(tokens.find(&presented).await.unwrap(), Some(grant()));
+    assert_eq!(tokens.find(&presented).await.unwrap().map(|record| record.grant), Some(grant()));
     let forged = format!("sr1_{id}_{}", "0".repeat(64));
     assert_eq!(tokens.find(&TokenParts::read(&forged).unwrap()).await.unwrap(), None);
     for text in ["", "sr1_", "sr2_0011223344556677_00", "sr1_XX_00"] {

@@ -162,13 +162,13 @@ impl ApiTokens {
     }
 
     /// `None`: the token is unknown, wrong or revoked.
-    pub async fn find(&self, presented: &TokenParts) -> Result<Option<Grant>, StateError> {
+    pub async fn find(&self, presented: &TokenParts) -> Result<Option<TokenRecord>, StateError> {
         let loaded = self.0.get::<StoredToken>(&key(&presented.id)).await?;
         let stored = loaded.map(|loaded| loaded.value).filter(|stored| {
             let is_right: bool = presented.digest().0.ct_eq(&stored.hash.0).into();
             is_right && stored.record.revoked_at.is_none()
         });
-        Ok(stored.map(|stored| stored.record.grant))
+        Ok(stored.map(|stored| stored.record))
     }
 }
 

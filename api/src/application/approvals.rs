@@ -7,7 +7,7 @@ use strongroom_domain::{
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::{SignedVote, Vote},
     can_vote,
-    governance::{Role, User, UserChange},
+    governance::{Role, ServiceAccount, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
 };
@@ -16,6 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation,
+    details::lapsed_voters,
     operation::{get, get_with_query, post, post_without_body},
     parse_response,
     proposals::MAX_POLICY_BYTES,
@@ -46,6 +47,7 @@ fn about_proposals() -> Vec<Operation> {
             },
         )
         .says("Returns a proposal, and the text that a user signs to vote on it.", "")
+        .while_suspended()
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
         post("cast_vote", "/api/v1/approvals/{proposal}", Application::cast_vote)
@@ -56,6 +58,7 @@ fn about_proposals() -> Vec<Operation> {
             )
             // It needs no step-up, because the vote is signed with an approval key.
             .roles(&[Role::Approver])
+            .while_suspended()
             .under_load(LoadShedding::BeforeOthers),
         post_without_body(
             "cancel_proposal",
@@ -97,7 +100,7 @@ fn about_users_and_policies() -> Vec<Operation> {
     vec![
         get("read_me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
             .says("Says who the caller is, and what they may do.", "")
-            .permission(Permission::callers()),
+            .permission(Permission::callers().while_suspended()),
         get(
             "read_users",
             "/api/v1/users",
@@ -249,6 +252,7 @@ impl Application {
         vote: Option<Vote>,
     ) -> Result<views::Approval, ApiError> {
         let proposal = self.row(caller, &PROPOSALS, id).await?;
+        self.check_may_read_proposal(caller, &proposal)?;
         let approver = approver.unwrap_or(caller.user);
         let vote = vote.unwrap_or(Vote::Approve);
         // The approval message exists only while the proposal is open, so a closed one is shown without it.
@@ -282,7 +286,12 @@ impl Application {
             rows.append(&mut others);
             Ok(rows)
         });
-        rows.await
+        let mut rows = rows.await?;
+        for row in &mut rows {
+            let lapsed = self.stop_if_corrupt(lapsed_voters(self, row))?;
+            row.0.insert("lapsed_voters".to_owned(), lapsed);
+        }
+        Ok(rows)
     }
 
     async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, ApiError> {
@@ -367,11 +376,10 @@ impl Application {
 
     pub async fn users(&self) -> Result<views::Users, ApiError> {
         let names = self.names().await;
-        let members: Vec<User> = self.bus().read(|state| {
-            state
-                .governance
-                .in_force()
-                .map(|governance| governance.users.values().cloned().collect())
+        let (members, suspensions) = self.bus().read(|state| {
+            let governance = state.governance.in_force()?;
+            let members: Vec<User> = governance.users.values().cloned().collect();
+            Ok::<_, Refusal>((members, governance.suspensions.clone()))
         })?;
         let stored = Users(self.0.parts.state.clone());
         let mut users = Vec::new();
@@ -382,13 +390,17 @@ impl Application {
                 name: names.get(&user.id).map(ToString::to_string),
                 invited: user.invitation.is_some_and(|hash| !used.contains(&hash)),
                 has_passkey: credentials.account.is_some(),
+                suspended: suspensions.get(user.id).is_some(),
                 ..views::UserView::from(user)
             });
         }
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
-            let service_accounts =
-                governance.service_accounts.values().map(views::ServiceAccountView::from).collect();
+            let view = |service_account: &ServiceAccount| views::ServiceAccountView {
+                suspended: suspensions.get(service_account.id).is_some(),
+                ..service_account.into()
+            };
+            let service_accounts = governance.service_accounts.values().map(view).collect();
             let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
             Ok::<_, ApiError>(views::Users {
                 users,

@@ -2,6 +2,8 @@
 //! are computed when a caller asks, for example what a transfer waits for. A row that is requested alone
 //! also has *details*, for example a transfer's attempts.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use strongroom_chains::{DecodedTx, Payment, WalletContext, family, hd::describe_path};
 use strongroom_commands::{
@@ -16,8 +18,9 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    AddressPath, AssetAmounts, Branch, Bytes, Command, DepositId, Intent, KeyId, Network, Reason,
-    SignerId, State, Timestamp, TransferId, WalletId, decide,
+    AddressPath, AssetAmounts, Branch, Bytes, Command, DepositId, Intent, KeyId, Network,
+    ProposalId, Reason, SignerId, State, Timestamp, TransferId, UserId, WalletId, counted_voters,
+    decide,
     deposit::{Deposit, DepositOrigin},
     key::{KeyScheme, Protocol},
     reserves::Epoch,
@@ -25,8 +28,8 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_projections::{
-    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, Projection, QueryError,
-    RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
+    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, PROPOSALS, Projection,
+    QueryError, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use super::{Application, ReasonPresenter, keys::drill_due_at};
@@ -81,7 +84,26 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
     (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND]),
     (&RESERVES, &[RESERVES_STATE_REASON, UNPROVEN_WALLETS]),
     (&POSTINGS, &[RECEIPT]),
+    (&PROPOSALS, &[LAPSED_VOTERS]),
 ];
+
+const LAPSED_VOTERS: ComputedField = ComputedField {
+    column: Column::ids(
+        "lapsed_voters",
+        "The users whose votes no longer count, because they were suspended, or lost their role or \
+         key. Empty once the proposal is closed.",
+    ),
+    read: |application, _, row| lapsed_voters(application, row),
+};
+
+pub(super) fn lapsed_voters(application: &Application, row: &Row) -> Result<Value, QueryError> {
+    let proposal: ProposalId = row.read("proposal")?;
+    let counted = application.bus().read(|state| counted_voters(state, proposal));
+    let voters = row.rows("votes").into_iter().map(|vote| vote.read::<UserId>("approver"));
+    let mut voters = voters.collect::<Result<BTreeSet<_>, _>>()?;
+    voters.retain(|voter| counted.as_ref().is_some_and(|counted| !counted.contains(voter)));
+    Ok(json!(voters))
+}
 
 const RECEIPT: ComputedField = ComputedField {
     column: Column::text(

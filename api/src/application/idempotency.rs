@@ -96,7 +96,8 @@ mod tests {
         let clients = None;
         let via = Credential::Session { stepped_up_at: None };
         let at = Timestamp::from_micros(0);
-        let caller = Caller { user: UserId(Uuid::nil()), roles, clients, via, at };
+        let caller =
+            Caller { user: UserId(Uuid::nil()), roles, suspended_roles: None, clients, via, at };
         let mut keys = BTreeSet::new();
         for length in [1, 252, 253, 254, 255] {
             let request = once(&"k".repeat(length), ROUTE, "{}");

@@ -24,6 +24,7 @@ mod reserves;
 mod search;
 mod siblings;
 mod statements;
+mod suspensions;
 mod transfers;
 mod unconfirmed;
 mod usage;
@@ -87,6 +88,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         reads::operations(),
         reserves::operations(),
         search::operations(),
+        suspensions::operations(),
         transfers::operations(),
         usage::operations(),
         unconfirmed::operations(),

@@ -257,6 +257,11 @@ impl Operation {
         Self { permission: self.permission.for_one_client(), ..self }
     }
 
+    /// Suspended users may use it. The function or the domain must limit them to recovery proposals.
+    pub(super) fn while_suspended(self) -> Self {
+        Self { permission: self.permission.while_suspended(), ..self }
+    }
+
     pub(super) fn under_load(self, load: LoadShedding) -> Self {
         Self { permission: self.permission.under_load(load), ..self }
     }

@@ -124,6 +124,7 @@ mod tests {
         let caller = Caller {
             user: UserId(Uuid::nil()),
             roles: [].into(),
+            suspended_roles: None,
             clients: None,
             via: Credential::Session { stepped_up_at: None },
             at: Timestamp::default(),

@@ -211,6 +211,13 @@ responses! {
         /// What is frozen, in words.
         covers: String,
     }
+    /// The suspension that is in force now.
+    UserSuspended {
+        /// The suspension's ID, which a `reinstate` proposal names.
+        suspension: String,
+        /// The suspended user or service account.
+        user: String,
+    }
     /// The proposal that users must approve.
     ProposalOpened {
         /// The proposal's id.
@@ -585,6 +592,8 @@ views! {
         user: String = caller.user.to_string(),
         /// What the caller may do.
         roles: Vec<String> = caller.roles.iter().map(|role| role.name().to_owned()).collect(),
+        /// Whether a security officer has suspended the caller. Then `roles` is empty.
+        suspended: bool = caller.suspended_roles.is_some(),
         /// In a browser session: when the user last proved who they are.
         stepped_up_at: Option<String> = match &caller.via {
             Credential::Session { stepped_up_at } => stepped_up_at.map(|at| at.to_string()),
@@ -801,6 +810,8 @@ views! {
         invited: bool = row.invitation.is_some(),
         /// Whether the user has created a passkey to sign in with.
         has_passkey: bool = false,
+        /// Whether a security officer has suspended the user.
+        suspended: bool = false,
         /// Whether it is an auto-approver, which decides only about transfers.
         auto_approver: bool = row.auto_approver,
     }
@@ -814,8 +825,33 @@ views! {
         scopes: Vec<String> = row.scopes.iter().map(ToString::to_string).collect(),
         /// The networks from which the service account may send requests.
         networks: Vec<String> = row.networks.clone(),
+        /// Whether a security officer has suspended the service account.
+        suspended: bool = false,
         /// Until when the service account may send requests.
         expires_at: String = row.expires_at.to_string(),
+    }
+    /// A suspension that is in force.
+    Suspension {
+        /// The suspension's ID, which a `reinstate` proposal names.
+        suspension: String,
+        /// The suspended user or service account.
+        user: String,
+        /// The security officer who imposed it.
+        officer: String,
+        /// The reason that the officer gave.
+        reason: String,
+        /// When it took effect.
+        suspended_at: String,
+        /// The open proposals that would lift it.
+        #[schema(value_type = Vec<uuid::Uuid>)]
+        reinstatements: Vec<String>,
+        /// The subject of a `users` proposal that would remove or demote the officer. Suspended
+        /// approvers can vote on it. Null if the officer has lost the role already.
+        #[schema(value_type = Option<Object>, example = json!({"remove": {"user": "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}}))]
+        officer_demotion: Option<Json>,
+        /// The open proposals that would remove or demote the officer.
+        #[schema(value_type = Vec<uuid::Uuid>)]
+        officer_removals: Vec<String>,
     }
     /// Something that only a human can resolve.
     Alert {

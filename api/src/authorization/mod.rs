@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use strongroom_domain::{ErrorCode, Refusal, governance::Role};
+use strongroom_domain::{ErrorCode, Refusal, governance::Role, reasons::user_suspended};
 
 use crate::{
     caller::{Caller, Credential},
@@ -111,6 +111,7 @@ pub struct Permission {
     changes: bool,
     needs_step_up: bool,
     concerns_one_client: bool,
+    admits_suspended: bool,
     pub load: LoadShedding,
 }
 
@@ -121,6 +122,7 @@ impl Permission {
             changes: false,
             needs_step_up: false,
             concerns_one_client: false,
+            admits_suspended: false,
             load: LoadShedding::MayBeRefused,
         }
     }
@@ -163,6 +165,12 @@ impl Permission {
     #[must_use]
     pub const fn for_one_client(self) -> Self {
         Self { concerns_one_client: true, ..self }
+    }
+
+    /// Suspended users may use it, because recovery proposals need it.
+    #[must_use]
+    pub const fn while_suspended(self) -> Self {
+        Self { admits_suspended: true, ..self }
     }
 
     #[must_use]
@@ -227,7 +235,8 @@ impl Authorization {
         // A guest may use only operations that viewers may use, too, because viewers change nothing.
         let is_guest = caller.via == Credential::Guest;
         (permission.who != Who::Sessions || in_session)
-            && permission.admits_roles(&caller.roles)
+            && (caller.suspended_roles.is_none() || permission.admits_suspended)
+            && permission.admits_roles(caller.suspended_roles.as_ref().unwrap_or(&caller.roles))
             && (!is_guest || permission.admits_roles(&BTreeSet::from([Role::Viewer])))
             && is_in_scope
             && (may_act || !permission.needs_step_up)
@@ -242,6 +251,9 @@ impl Authorization {
         }
         if self.permits(&after_step_up(caller), operation) {
             return Err(ApiError::StepUpNeeded);
+        }
+        if caller.suspended_roles.is_some() {
+            return Err(Refusal::new(ErrorCode::UserSuspended, user_suspended(caller.user)).into());
         }
         let roles = self.sufficient_roles(caller, operation);
         let reason = if roles.is_empty() {

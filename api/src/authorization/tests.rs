@@ -37,7 +37,7 @@ fn user(number: u128) -> UserId {
 
 fn caller(via: Credential, roles: impl IntoIterator<Item = Role>) -> Caller {
     let roles = roles.into_iter().collect();
-    Caller { user: user(1), roles, clients: None, via, at: NOW }
+    Caller { user: user(1), roles, suspended_roles: None, clients: None, via, at: NOW }
 }
 
 fn token() -> Credential {

@@ -130,8 +130,13 @@ impl Job for Mailer {
             return Ok(idle);
         }
         let mut topics = self.bus.read(|state| self.proposals(state, *id, last_mail, now));
-        topics.extend(self.open_alerts(&user));
-        if user.roles.contains(&Role::Compliance) {
+        // A suspended user's mailbox may be on a stolen device. They learn only of recovery proposals.
+        let is_active =
+            self.bus.read(|state| state.governance.in_force()?.suspensions.check(*id)).is_ok();
+        if is_active {
+            topics.extend(self.open_alerts(&user));
+        }
+        if is_active && user.roles.contains(&Role::Compliance) {
             topics.extend(self.bus.read(|state| self.listed_deposits(state, now)));
         }
         let new_topics = topics.iter().filter(|topic| !last_mail.topics.contains_key(&topic.id));

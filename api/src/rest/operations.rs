@@ -42,10 +42,14 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
             iter::once(route).chain(pages).chain(projection_routes(operation.name)).collect();
         OperationRoutes { name: operation.name, permission: operation.permission, routes }
     });
-    let proposals = application::proposal_kinds().map(|kind| OperationRoutes {
-        name: format!("propose_{}", kind.name).leak(),
-        permission: Permission::changing(kind.initiator_roles).after_step_up(),
-        routes: Vec::new(),
+    let proposals = application::proposal_kinds().map(|kind| {
+        let permission = Permission::changing(kind.initiator_roles).after_step_up();
+        let may_be_recovery = matches!(kind.name, "reinstate" | "users");
+        OperationRoutes {
+            name: format!("propose_{}", kind.name).leak(),
+            permission: if may_be_recovery { permission.while_suspended() } else { permission },
+            routes: Vec::new(),
+        }
     });
     others.chain(rows).chain(proposals).collect()
 });
@@ -61,6 +65,8 @@ fn projection_routes(operation: &str) -> impl Iterator<Item = (&'static str, Str
 
 const PUBLIC: Permission = Permission::public();
 const SESSION: Permission = Permission::sessions();
+/// What a suspended user needs to sign in again, also with a new invitation.
+const ANY_SESSION: Permission = SESSION.while_suspended();
 const READER: Permission = Permission::reading(READERS);
 const ALL_ROLES: Permission = Permission::reading(&Role::ALL);
 
@@ -96,11 +102,15 @@ static OTHERS: &[Other] = &[
     // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,
     // because a user who signed in with a recovery code has no passkey yet, and
     // `sign_in/enrollment.rs` the invitation.
-    ("read_session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
-    ("end_session", SESSION, &[("DELETE", "/api/v1/session")]),
+    (
+        "read_session",
+        ANY_SESSION.under_load(LoadShedding::BeforeOthers),
+        &[("GET", "/api/v1/session")],
+    ),
+    ("end_session", ANY_SESSION, &[("DELETE", "/api/v1/session")]),
     (
         "step_up",
-        SESSION.under_load(LoadShedding::BeforeOthers),
+        ANY_SESSION.under_load(LoadShedding::BeforeOthers),
         &[("POST", "/api/v1/session/step-up"), ("POST", "/api/v1/session/step-up/finish")],
     ),
     ("read_sessions", SESSION, &[("GET", "/api/v1/sessions")]),
@@ -109,7 +119,11 @@ static OTHERS: &[Other] = &[
         SESSION,
         &[("DELETE", "/api/v1/sessions"), ("DELETE", "/api/v1/sessions/{id}")],
     ),
-    ("enroll", SESSION, &[("POST", "/api/v1/enrollment"), ("POST", "/api/v1/enrollment/finish")]),
+    (
+        "enroll",
+        ANY_SESSION,
+        &[("POST", "/api/v1/enrollment"), ("POST", "/api/v1/enrollment/finish")],
+    ),
     (
         "add_passkey",
         SESSION,

@@ -127,7 +127,8 @@ impl ProblemDocument {
 }
 
 const fn refusal_status(code: ErrorCode) -> StatusCode {
-    let is_forbidden = matches!(code, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
+    let is_forbidden =
+        matches!(code, ErrorCode::RoleMissing | ErrorCode::UserSuspended | ErrorCode::MakerChecker);
     if is_forbidden { StatusCode::FORBIDDEN } else { StatusCode::UNPROCESSABLE_ENTITY }
 }
 

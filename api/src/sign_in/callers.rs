@@ -12,7 +12,7 @@ use super::{
     request_signature::{ClaimedSignature, SignableRequest},
     site::Cookie,
 };
-use crate::access::{Method, allows};
+use crate::access::{Method, TokenRecord, allows};
 use crate::{
     caller::{Caller, Credential},
     failure::{ApiError, SignatureError},
@@ -42,7 +42,8 @@ impl PresentedToken {
 impl SignIn {
     pub async fn by_token(&self, presented: &PresentedToken) -> Result<Caller, ApiError> {
         let from = presented.from;
-        let grant = self.tokens.find(&presented.token).await?.ok_or(ApiError::Unauthenticated)?;
+        let record = self.tokens.find(&presented.token).await?;
+        let TokenRecord { grant, issued_at, .. } = record.ok_or(ApiError::Unauthenticated)?;
         let token = presented.token.id.clone();
         if grant.bounds.has_expired(self.now()) {
             tracing::warn!(%token, %from, "rejected an expired API token");
@@ -54,9 +55,18 @@ impl SignIn {
         }
         let roles = self.governance.roles(grant.user).ok_or(ApiError::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
+        // A token from before a suspension may be stolen, so it never regains its rights. It still
+        // serves recovery proposals meanwhile, because issuing another takes access to the server.
+        let standing = self.governance.standing(grant.user, issued_at);
+        if standing.predates_suspension && !standing.is_suspended {
+            tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");
+            return Err(ApiError::Unauthenticated);
+        }
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
-        Ok(Caller { user: grant.user, roles, clients, via, at: self.now() })
+        let at = self.now();
+        let caller = Caller { user: grant.user, roles, suspended_roles: None, clients, via, at };
+        Ok(standing.apply(caller))
     }
 
     /// Finds the session of a request's cookie.
@@ -75,6 +85,10 @@ impl SignIn {
         let session = self.users.session(user, &secret, now).await?;
         let Some(mut session) = session else { return Ok(None) };
         let Some(roles) = self.governance.roles(session.user) else { return Ok(None) };
+        let standing = self.governance.standing(session.user, session.began_at);
+        if standing.predates_suspension {
+            return Ok(None);
+        }
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);
         if invitation.is_some_and(|hash| self.governance.invited(&hash) != Some(session.user)) {
             // A quorum has replaced the invitation, because it was lost or stolen.
@@ -87,8 +101,15 @@ impl SignIn {
             Method::Passkey => Credential::Session { stepped_up_at: session.stepped_up_at },
             Method::RecoveryCode | Method::Invitation => Credential::Guest,
         };
-        let caller = Caller { user: session.user, roles, clients: None, via, at: now };
-        Ok(Some((CurrentSession { secret: Arc::new(secret), session }, caller)))
+        let caller = Caller {
+            user: session.user,
+            roles,
+            suspended_roles: None,
+            clients: None,
+            via,
+            at: now,
+        };
+        Ok(Some((CurrentSession { secret: Arc::new(secret), session }, standing.apply(caller))))
     }
 
     /// Finds the service account that signed a request. The code that reads the body must compare
@@ -123,6 +144,9 @@ impl SignIn {
         if now >= service_account.expires_at {
             return Err(refused("the service account's key has expired"));
         }
+        if self.governance.standing(service_account.id, now).is_suspended {
+            return Err(refused("the service account is suspended"));
+        }
         let ranges: Result<Vec<_>, _> =
             service_account.networks.iter().map(|text| text.parse()).collect();
         if !ranges.is_ok_and(|ranges| allows(&ranges, from)) {
@@ -144,6 +168,7 @@ impl SignIn {
         Ok(Caller {
             user: claimed.service_account,
             roles: service_account.roles,
+            suspended_roles: None,
             clients: None,
             via,
             at: now,

@@ -4,9 +4,25 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_domain::{
-    Digest, State, UserId,
+    Digest, State, Timestamp, UserId,
     governance::{Role, ServiceAccount},
 };
+
+use crate::caller::Caller;
+
+/// What suspensions mean for one credential of a user.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Standing {
+    pub(super) is_suspended: bool,
+    /// Whether the user was suspended after the credential was issued, even if that is over.
+    pub(super) predates_suspension: bool,
+}
+
+impl Standing {
+    pub(super) fn apply(self, caller: Caller) -> Caller {
+        if self.is_suspended { caller.suspended() } else { caller }
+    }
+}
 
 /// Calls a function once, with the newest state of the log. It returns nothing, because a trait object can't be
 /// generic: [`GovernanceView::read`] gets the result from the function.
@@ -38,6 +54,16 @@ impl GovernanceView {
     /// `None`: the governance configuration doesn't contain this user.
     pub fn roles(&self, user: UserId) -> Option<BTreeSet<Role>> {
         self.read(|state| Some(state.governance.in_force().ok()?.users.get(&user)?.roles.clone()))
+    }
+
+    /// Returns the standing of a credential that `user` got at `issued_at`.
+    pub(super) fn standing(&self, user: UserId, issued_at: Timestamp) -> Standing {
+        let standing = |state: &State| {
+            let suspensions = &state.governance.in_force().ok()?.suspensions;
+            let predates_suspension = issued_at <= suspensions.last_imposed_at(user)?;
+            Some(Standing { is_suspended: suspensions.get(user).is_some(), predates_suspension })
+        };
+        self.read(standing).unwrap_or_default()
     }
 
     /// Each user's newest invitation.

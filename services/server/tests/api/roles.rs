@@ -36,7 +36,7 @@ fn caller(name: &str) -> Caller {
     let via = Credential::Token(ApiTokenId::parse("0011223344556677").unwrap());
     let roles = roles.iter().map(role).collect();
     let at = Timestamp::from_micros(0);
-    Caller { user: *id, roles, clients: None, via, at }
+    Caller { user: *id, roles, suspended_roles: None, clients: None, via, at }
 }
 
 #[tokio::test]

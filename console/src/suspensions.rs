@@ -1,0 +1,24 @@
+//! `/suspensions`: who is suspended, and the proposals that end it. It is the only page that
+//! suspended users can open, apart from those proposals.
+
+use askama::Template;
+use serde_json::{Value, json};
+use strongroom_api::{application::views::Suspension, rest::Problem};
+
+use crate::frame::{Page, PageContext};
+
+#[derive(Template)]
+#[template(path = "suspensions.html")]
+struct SuspensionsPage<'a> {
+    context: &'a PageContext,
+    suspensions: Vec<Suspension>,
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let suspensions = context.application.suspensions();
+    Ok(context.page("Suspensions", &SuspensionsPage { context: &context, suspensions })?.narrow())
+}
+
+fn reinstatement(suspension: &Suspension) -> Value {
+    json!({ "suspensions": [suspension.suspension] })
+}

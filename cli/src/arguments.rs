@@ -7,8 +7,9 @@ use strongroom_secrets::LogOutput;
 use crate::{
     AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand,
     ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo, enrollment_file,
-    explain_refusal, follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
-    policy::PolicyCommand, rollback::LogCommand, user::UserCommand, wait_for,
+    explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
+    identity::IdentityCommand, invite::Invite, policy::PolicyCommand, rollback::LogCommand,
+    user::UserCommand, wait_for,
 };
 
 /// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
@@ -41,6 +42,8 @@ enum Command {
     Key(WithUserConfig<KeyCommand>),
     /// Quarantine, release, enroll and retire signers.
     Signer(WithUserConfig<SignerCommand>),
+    /// Stop every signer at once, without the server. Requires the security officer role.
+    Halt(HaltArguments),
     /// Suspend and reinstate users and service accounts.
     User(WithUserConfig<UserCommand>),
     /// Sign prices.
@@ -88,6 +91,7 @@ impl Command {
             Self::Invite(invite) => invite.run(stdout),
             Self::Key(key) => key.command.run(&key.config, stdout),
             Self::Signer(signer) => signer.command.run(&signer.config, stdout),
+            Self::Halt(halt) => halt.run(stdout),
             Self::User(user) => user.command.run(&user.config, stdout),
             Self::Price(PriceCommand::Follow(prices)) => prices.run(),
             Self::Demo(demo) => demo.run(),

@@ -12,7 +12,9 @@ use serde::Deserialize;
 use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
-use crate::{OpenApprovalKey, ServerClient, cant_read, hsm_key::HsmApprovalKey, wait_for};
+use crate::{
+    HaltConfig, OpenApprovalKey, ServerClient, cant_read, hsm_key::HsmApprovalKey, wait_for,
+};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 
@@ -57,6 +59,8 @@ pub struct UserConfig {
     pub passphrase_file: Option<PathBuf>,
     /// An approval key in a PKCS#11 token, instead of `key_file`.
     pub pkcs11: Option<Pkcs11KeyConfig>,
+    /// The signers that `strongroom halt` stops.
+    pub halt: Option<HaltConfig>,
 }
 
 #[derive(Debug, Deserialize)]

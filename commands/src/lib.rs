@@ -43,6 +43,7 @@ pub mod checkpoints;
 mod clock;
 pub mod deadlines;
 pub mod deposits;
+pub mod emergencies;
 pub mod internal_transfers;
 pub mod issuer_freezes;
 mod jobs;

@@ -189,12 +189,17 @@ pub(super) fn title(proposal: &Row) -> String {
             Some(serde_json::Value::Array(ids)) if ids.len() > 1 => {
                 format!("Lift {} freezes", ids.len())
             }
+            Some(ids) if is_halt(ids.get(0)) => "Lift an emergency halt".to_owned(),
             Some(_) | None => "Lift a freeze".to_owned(),
         },
         "users" => "Change of users".to_owned(),
         "reinstate" => "Reinstate suspended users".to_owned(),
         kind => words(kind),
     }
+}
+
+fn is_halt(id: Option<&serde_json::Value>) -> bool {
+    id.and_then(|id| id.as_str()?.parse().ok()).is_some_and(strongroom_domain::FreezeId::is_halt)
 }
 
 /// Returns a proposal's votes, without those that have lapsed.

@@ -133,6 +133,7 @@ impl FreezeNotice {
             FreezeScope::Client(_) => "The client is frozen.",
             FreezeScope::Wallet(_) => "The wallet is frozen.",
             FreezeScope::Destination { .. } => "The destination is frozen.",
+            FreezeScope::Everything if self.id.is_halt() => "All signers are halted.",
             FreezeScope::Everything => "Everything is frozen.",
         }
     }
@@ -183,6 +184,9 @@ pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
     let labeled = match row.read::<FreezeScope>("scope") {
         Ok(FreezeScope::Client(id)) => LabelTarget::Client(id),
         Ok(FreezeScope::Wallet(id)) => LabelTarget::Wallet(id),
+        Ok(FreezeScope::Everything) if row.get("emergency_halt") == true => {
+            return "All signers, by an emergency halt".to_owned();
+        }
         Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
         Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
     };

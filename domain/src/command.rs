@@ -306,6 +306,8 @@ pub enum Command {
     // Freezes, prices and compliance.
     /// A security officer freezes transfers immediately.
     Freeze(freeze::Set),
+    /// Records an emergency halt, which a security officer submitted or a signer reported.
+    RecordHalt(freeze::SignedHalt),
     /// Records a price from the policy's price source.
     QuotePrice(price::Quoted),
     /// Records the compliance server's screening result for a transfer, a deposit or an address.

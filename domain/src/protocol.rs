@@ -207,6 +207,9 @@ pub enum SignerResponse {
         /// [`SignerRequest::Status`], once the signer has read the genesis entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         report: Option<Box<crate::signer::BuildReport>>,
+        /// The emergency halts that the signer received directly, and that its log lacks.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        halts: Vec<crate::freeze::SignedHalt>,
     },
     /// The response to [`SignerRequest::Read`].
     Entries {

@@ -18,6 +18,8 @@ use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, Sealing, VaultCo
 pub struct Config {
     /// The address on which the signer accepts connections from the server.
     pub listen: SocketAddr,
+    /// The address on which the signer accepts emergency halts from security officers.
+    pub halt_listen: SocketAddr,
     /// The data directory, which holds everything that the signer stores.
     pub data: PathBuf,
     /// The key that encrypts the signer's files at rest.

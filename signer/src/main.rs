@@ -11,6 +11,7 @@ use std::{
     io::{IsTerminal, Write, stderr, stdout},
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
     thread,
 };
 
@@ -25,7 +26,7 @@ use strongroom_signer::{
     handlers::{Signer, SignerParts},
     rollback,
     signing_history::SigningHistory,
-    transport::{Limits, PinnedServers, Server},
+    transport::{HaltPort, Limits, PinnedServers, Server},
 };
 use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
@@ -200,6 +201,11 @@ fn status(directory: &SignerDirectory) -> Result<(), BoxError> {
         |tree| format!("{} entries of {} with root {}", tree.size, tree.origin, tree.root),
     );
     writeln!(out, "cosigned: {cosigned}")?;
+    for stored in signing_history.halts(|_| true) {
+        let halt = &stored.signed.halt;
+        let (id, officer, at) = (stored.id, halt.officer, halt.signed_at);
+        writeln!(out, "received halt: {id} by officer {officer}, signed at {at}")?;
+    }
     Ok(())
 }
 
@@ -226,6 +232,13 @@ fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
     let clock = console::now;
     let signer =
         Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })?;
+    let signer = Arc::new(signer);
+    // Opened first, so that the server never has a signer that officers can't reach.
+    let halt_port = HaltPort::bind(config.halt_listen)
+        .map_err(|error| format!("can't listen for halts on {}: {error}", config.halt_listen))?;
+    tracing::info!(address = %halt_port.address()?, "accepting emergency halts");
+    let haltable = Arc::clone(&signer);
+    thread::spawn(move || halt_port.run(&|request| haltable.respond_to_halt(request)));
     // Install the handlers before listening, because a supervisor may send a signal as soon as the
     // port is open. From here on, a signal lets in-flight requests finish.
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_commands::transfer::trusted_participants;
 use strongroom_domain::{
-    KeyId, Reason, SignerId, State, WalletId,
+    FreezeId, KeyId, Reason, SignerId, State, WalletId,
     freeze::{ActiveFreeze, FreezeScope},
     key::{Key, KeyScheme},
     labels::LabelTarget,
@@ -56,16 +56,18 @@ impl Application {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
         let wallets: Vec<(KeyId, WalletId)> = self.bus().read(|state| {
             interruptions
-                .extend(state.freezes.active().map(|(_, frozen)| interruption(state, frozen)));
+                .extend(state.freezes.active().map(|(id, frozen)| interruption(state, id, frozen)));
             state
                 .keys
                 .iter()
                 .flat_map(|(id, key)| paying_wallets(key).map(move |wallet| (*id, wallet)))
                 .collect()
         });
+        let halted = self.0.parts.signers.unrecorded_halts();
         for (key, wallet) in wallets {
             // The signers are asked while the state isn't locked.
-            let able = self.0.parts.signers.able_signers(key);
+            let mut able = self.0.parts.signers.able_signers(key);
+            able.retain(|signer| !halted.contains_key(signer));
             interruptions
                 .extend(self.bus().read(|state| stopped_wallet(state, key, wallet, &able)));
         }
@@ -112,7 +114,7 @@ fn stopped_wallet(
     Some(Interruption { covers, label, everything: false, reason })
 }
 
-fn interruption(state: &State, frozen: &ActiveFreeze) -> Interruption {
+fn interruption(state: &State, id: FreezeId, frozen: &ActiveFreeze) -> Interruption {
     let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let label = match &frozen.scope {
         FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
@@ -129,6 +131,10 @@ fn interruption(state: &State, frozen: &ActiveFreeze) -> Interruption {
         covers: frozen.scope.to_string(),
         label,
         everything: frozen.scope == FreezeScope::Everything,
-        reason: reasons::interrupted_by_freeze(&frozen.reason),
+        reason: if id.is_halt() {
+            reasons::interrupted_by_halt(&frozen.reason)
+        } else {
+            reasons::interrupted_by_freeze(&frozen.reason)
+        },
     }
 }

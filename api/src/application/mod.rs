@@ -9,6 +9,7 @@ mod contacts;
 mod cosigners;
 mod details;
 mod freezes;
+mod halts;
 mod idempotency;
 mod interruptions;
 mod keys;
@@ -81,6 +82,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         contacts::operations(),
         cosigners::operations(),
         freezes::operations(),
+        halts::operations(),
         interruptions::operations(),
         keys::operations(),
         log::operations(),

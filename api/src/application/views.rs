@@ -211,6 +211,11 @@ responses! {
         /// What is frozen, in words.
         covers: String,
     }
+    /// The emergency halt that is in force now.
+    HaltRecorded {
+        /// The halt's ID, which is also that of its freeze.
+        halt: String,
+    }
     /// The suspension that is in force now.
     UserSuspended {
         /// The suspension's ID, which a `reinstate` proposal names.
@@ -829,6 +834,19 @@ views! {
         suspended: bool = false,
         /// Until when the service account may send requests.
         expires_at: String = row.expires_at.to_string(),
+    }
+    /// An emergency halt that is in force.
+    EmergencyHalt {
+        /// The halt's ID. Once it is recorded, this is also the ID of its freeze.
+        halt: String,
+        /// The security officer who signed it.
+        officer: String,
+        /// The reason that the officer gave.
+        reason: String,
+        /// Null if the log has recorded the halt. Otherwise, the unverified halt as a signer reports
+        /// it, for a `lift_unrecorded_halts` proposal.
+        #[schema(value_type = Option<Object>, example = json!({"halt": {"officer": "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f", "signed_at": "2026-01-31T12:00:00.000000Z", "reason": "Unknown withdrawals."}, "signature": "e5564300c360ac72"}))]
+        unrecorded: Option<Json>,
     }
     /// A suspension that is in force.
     Suspension {

@@ -61,6 +61,8 @@ static EXAMPLES: &[(&str, &str)] = &[
         "RecordAttestation.attestation",
         r#"{"facts":[{"deposit":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}],"signed":{"service_account":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e10","at":"2026-01-31T12:00:00.000000Z","signature":"e5564300c360ac72"}}"#,
     ),
+    ("EmergencyHalt.officer", ID),
+    ("halt", ID),
     ("Suspension.officer", ID),
     ("Suspension.officer_removals", PROPOSAL_IDS),
     ("Suspension.reinstatements", PROPOSAL_IDS),

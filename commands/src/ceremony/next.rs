@@ -143,9 +143,10 @@ pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) ->
 }
 
 /// Whether the refusal ends by itself, because the signer only lags behind, lacks a recent
-/// checkpoint, or a clock is wrong.
+/// checkpoint, or a clock is wrong. An emergency halt ends when a quorum lifts it.
 const fn ends_by_itself(code: ErrorCode) -> bool {
-    wants_checkpoint(code) || matches!(code, ErrorCode::SignerLogBehind | ErrorCode::SignerClock)
+    wants_checkpoint(code)
+        || matches!(code, ErrorCode::SignerLogBehind | ErrorCode::SignerClock | ErrorCode::Frozen)
 }
 
 /// Sorts encrypted messages by receiver, then by sender. Drops messages that name another sender

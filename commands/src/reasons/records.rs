@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 use strongroom_domain::{
-    Address, Asset, ClientId, Network, Reason, Timestamp, WalletId, reason::AssetAmount,
+    Address, Asset, ClientId, FreezeId, Network, Reason, SignerId, Timestamp, UserId, WalletId,
+    reason::AssetAmount,
 };
 
 strongroom_domain::define_reasons! {
@@ -21,6 +22,19 @@ strongroom_domain::define_reasons! {
         "client {client} spent deposits that a reorg or a write-off removed, and owes {overdraft}",
         next "Ask the client to cover the overdraft. Withdrawals from the account are blocked \
          until a deposit does";
+    signers_halted(officer: UserId, note: &str, halt: FreezeId) =
+        "security officer {officer} has halted all signers: {note}",
+        next "Investigate (docs/operate/emergency-halt.md). To resume, run `strongroom halt lift \
+         {halt}`";
+    signer_halts_unrecordable(signer: SignerId, halts: Vec<FreezeId>) =
+        "signer {signer} reports emergency halts that the log can't record, for example because \
+         their officer's key has been removed: {halts}",
+        next "Review them with `strongroom halt list`, and lift them with `strongroom halt lift`. \
+         If no officer sent them, quarantine the signer";
+    suspension_in_force(officer: UserId, user: UserId, note: &str) =
+        "security officer {officer} has suspended {user}: {note}",
+        next "Replace any stolen key, then ask a quorum to reinstate or remove them \
+         (docs/operate/suspensions.md)";
     awaiting_freeze_probe() =
         "waiting until the next check for issuer freezes";
     deposit_address_frozen(address: &Address, client: ClientId, amount: AssetAmount) =

@@ -4,6 +4,7 @@
 mod builds;
 mod copies;
 mod error;
+mod halts;
 mod health;
 mod link;
 mod offline;

@@ -1,12 +1,14 @@
 //! What the server knows of one signer, and how it connects to it. The governance configuration must name the
 //! signer's identity key.
 
-use super::{SignerCallError, SignerEndpoint, builds::HeardBuild, link::Link};
+use super::{
+    SignerCallError, SignerEndpoint, builds::HeardBuild, halts::MAX_REPORTED_HALTS, link::Link,
+};
 use crate::reasons;
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use strongroom_domain::{Reason, SignerId, State};
+use strongroom_domain::{Reason, SignerId, State, freeze::SignedHalt};
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{
     net::TcpStream,
@@ -70,6 +72,8 @@ pub(super) struct Peer {
     /// The reason why the signer seems to have another log, if it does.
     other_log: watch::Sender<Option<Reason>>,
     heard_build: Mutex<HeardBuild>,
+    /// The emergency halts in the signer's last status.
+    reported_halts: watch::Sender<Vec<SignedHalt>>,
     /// Notified if a caller waits for entries that the signer lacks.
     entries_needed: Notify,
 }
@@ -92,12 +96,27 @@ impl Peer {
             changed,
             other_log: watch::Sender::new(None),
             heard_build: Mutex::default(),
+            reported_halts: watch::Sender::default(),
             entries_needed: Notify::new(),
         }
     }
 
     pub(super) fn heard_build(&self) -> MutexGuard<'_, HeardBuild> {
         self.heard_build.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn reported_halts(&self) -> Vec<SignedHalt> {
+        self.reported_halts.borrow().clone()
+    }
+
+    /// Stores the halts in the signer's status, and wakes the jobs if they have changed. Drops
+    /// those that no signer could have accepted.
+    pub(super) fn report_halts(&self, mut halts: Vec<SignedHalt>) {
+        halts.retain(|signed| signed.check_size().is_ok());
+        halts.truncate(MAX_REPORTED_HALTS);
+        if self.reported_halts.send_replace(halts.clone()) != halts {
+            self.changed.send_modify(|count| *count = count.wrapping_add(1));
+        }
     }
 
     /// Records that the signer has seen another log than ours, which ends its session.

@@ -311,13 +311,14 @@ struct SignerStatus {
     report: Option<BuildReport>,
 }
 
-/// Asks for the signer's status. Also remembers its build, and what time its clock shows.
+/// Asks for the signer's status. Also remembers its build, its halts, and what time its clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.request(&SignerRequest::Status).await {
-        Ok(SignerResponse::Status { signer, genesis, head, now, report, .. })
+        Ok(SignerResponse::Status { signer, genesis, head, now, report, halts, .. })
             if signer == peer.signer =>
         {
             bus.clock().hear(signer, now);
+            peer.report_halts(halts);
             peer.heard_build().build = report.as_ref().map(|report| report.running.build);
             Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
         }

@@ -12,6 +12,7 @@ mod attestations;
 mod bulk_approval;
 mod genesis;
 pub(crate) mod governance;
+mod halt;
 mod message;
 pub(crate) mod policy;
 mod signer;
@@ -23,6 +24,7 @@ pub use attestations::{
 };
 pub use bulk_approval::{ListedProposal, bulk_approval};
 pub use genesis::{genesis, rollback};
+pub use halt::{halt, halt_drill, halt_receipt};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{

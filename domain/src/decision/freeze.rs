@@ -7,7 +7,7 @@
 use super::{DecisionResult, decide_on};
 use crate::{
     ClientId, ErrorCode, Intent, Refusal, State, Stream,
-    freeze::{self, FreezeScope},
+    freeze::{self, FreezeScope, HaltKeys, HaltRecorded, SignedHalt},
     governance::Role,
     reasons,
     transfer::{ReturnPurpose, TransferRequest},
@@ -19,6 +19,13 @@ pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
     state.governance.in_force()?.require_role(set.user, Role::Officer)?;
     check_scope(state, &set.scope)?;
     decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
+}
+
+/// Records an emergency halt if a security officer has signed it.
+pub(super) fn record_halt(state: &State, signed: SignedHalt) -> DecisionResult {
+    let freeze = HaltKeys::new(state.governance.in_force()?).verify(&signed)?;
+    let recorded = HaltRecorded { freeze, signed, unverified_by: None };
+    decide_on(Stream::Freezes, &state.freezes, freeze::Command::RecordHalt(recorded))
 }
 
 /// Refuses to freeze a wallet or client that doesn't exist, which would leave the officer believing

@@ -230,6 +230,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::HaltKey { key, halted } => ceremony::halt(state, key, halted),
         C::Freeze(set) => freeze::set(state, set),
+        C::RecordHalt(signed) => freeze::record_halt(state, signed),
         C::StopTransfer { transfer, stopped } => execution::stop(state, transfer, stopped),
         C::QuotePrice(quoted) => prices::quote(state, quoted, now),
         C::RecordScreening(result) => screening::record_result(state, result, now),

@@ -4,6 +4,14 @@
 //! A single security officer can set a freeze with immediate effect, but only a quorum can lift it.
 //! Decisions consult [`Freezes`] when a transfer is requested and again for each attempt. A freeze
 //! can't recall a transaction that is already signed.
+//!
+//! An *emergency halt* is a signed freeze of everything, which also reaches signers without the
+//! server. See [`Halt`].
+
+mod halt;
+pub mod halt_wire;
+
+pub use halt::{Halt, HaltKeys, MAX_HALTS_PER_OFFICER, SignedHalt};
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
@@ -30,12 +38,34 @@ events! {
         pub reason: String,
     }
 
+    /// A security officer's emergency halt entered the log. It is a freeze of everything, and also
+    /// stops key ceremonies and proofs.
+    pub struct HaltRecorded = "freeze.halt_recorded" {
+        /// The freeze's ID, which is [`Halt::id`].
+        pub freeze: FreezeId,
+        /// The halt, with the officer's signature.
+        pub signed: SignedHalt,
+        /// Set if the signature was not verified, because a quorum recorded the halt only to lift
+        /// it. Names that quorum's proposal.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub unverified_by: Option<ProposalId>,
+    }
+
     /// A quorum lifted a freeze. Its transfers resume unless another freeze covers them.
     pub struct Lifted = "freeze.lifted" {
         /// The freeze that was lifted.
         pub freeze: FreezeId,
         /// The proposal that the quorum approved.
         pub proposal: ProposalId,
+    }
+}
+
+impl HaltRecorded {
+    /// Returns the freeze that this halt amounts to.
+    pub fn to_freeze(&self) -> Set {
+        let Halt { officer, reason, .. } = &self.signed.halt;
+        let scope = FreezeScope::Everything;
+        Set { freeze: self.freeze, scope, user: *officer, reason: reason.clone() }
     }
 }
 
@@ -71,8 +101,10 @@ pub struct Freezes {
     /// deserialization.
     #[serde(skip)]
     by_scope: BTreeMap<FreezeScope, BTreeSet<FreezeId>>,
-    /// The IDs of lifted freezes, kept to prevent their reuse.
+    /// The IDs of lifted freezes other than halts, kept to prevent their reuse.
     lifted: BTreeSet<FreezeId>,
+    /// The IDs of lifted halts, kept so that none can be replayed.
+    lifted_halts: BTreeSet<FreezeId>,
 }
 
 /// The serialized form of [`Freezes`], which omits the index.
@@ -80,15 +112,16 @@ pub struct Freezes {
 struct StoredFreezes {
     active: BTreeMap<FreezeId, ActiveFreeze>,
     lifted: BTreeSet<FreezeId>,
+    lifted_halts: BTreeSet<FreezeId>,
 }
 
 impl From<StoredFreezes> for Freezes {
-    fn from(StoredFreezes { active, lifted }: StoredFreezes) -> Self {
+    fn from(StoredFreezes { active, lifted, lifted_halts }: StoredFreezes) -> Self {
         let mut by_scope: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (id, frozen) in &active {
             by_scope.entry(frozen.scope.clone()).or_default().insert(*id);
         }
-        Self { active, by_scope, lifted }
+        Self { active, by_scope, lifted, lifted_halts }
     }
 }
 
@@ -108,6 +141,8 @@ pub struct ActiveFreeze {
 pub enum Command {
     /// Sets a freeze. The caller has checked that the user is a security officer.
     Set(Set),
+    /// Records a halt. The caller has verified its signature and derived its ID.
+    RecordHalt(HaltRecorded),
     /// Lifts a freeze after a quorum's approval.
     Lift {
         /// The freeze to lift.
@@ -128,13 +163,60 @@ impl Freezes {
         self.active.get(&id)
     }
 
+    /// Returns the IDs of the emergency halts in force.
+    pub fn halts(&self) -> impl Iterator<Item = FreezeId> {
+        let of_everything = self.by_scope.get(&FreezeScope::Everything).into_iter().flatten();
+        of_everything.copied().filter(|id| id.is_halt())
+    }
+
+    /// Returns the IDs of the emergency halts that a quorum has lifted.
+    pub const fn lifted_halts(&self) -> &BTreeSet<FreezeId> {
+        &self.lifted_halts
+    }
+
+    /// Whether the log has a freeze or halt with this ID, in force or lifted.
+    pub fn has_recorded(&self, id: FreezeId) -> bool {
+        self.active.contains_key(&id)
+            || self.lifted.contains(&id)
+            || self.lifted_halts.contains(&id)
+    }
+
+    fn record_halt(&self, recorded: HaltRecorded) -> Result<Vec<FreezeEvent>, Refusal> {
+        let (id, officer) = (recorded.freeze, recorded.signed.halt.officer);
+        // The officer and every signer submit the same halt.
+        if self.active.contains_key(&id) {
+            return Ok(Vec::new());
+        }
+        if self.lifted_halts.contains(&id) {
+            return ErrorCode::FreezeState.refuse(reasons::halt_already_lifted(id));
+        }
+        let is_own = |id: &FreezeId| self.get(*id).is_some_and(|halt| halt.user == officer);
+        if self.halts().filter(is_own).count() >= MAX_HALTS_PER_OFFICER {
+            return ErrorCode::CountLimit
+                .refuse(reasons::halt_limit_reached(officer, MAX_HALTS_PER_OFFICER));
+        }
+        Ok(vec![recorded.into()])
+    }
+
+    /// Puts a freeze in force. Returns whether its ID was unused.
+    fn impose(&mut self, Set { freeze, scope, user, reason }: Set) -> bool {
+        if self.has_recorded(freeze) {
+            return false;
+        }
+        self.by_scope.entry(scope.clone()).or_default().insert(freeze);
+        self.active.insert(freeze, ActiveFreeze { scope, user, reason });
+        true
+    }
+
     /// Limits each security officer to two freezes on the same scope.
     ///
     /// Approvers review every freeze that they lift, so duplicates only add work. An officer needs
     /// a second one if a quorum is about to lift the first.
     fn check_is_new(&self, set: &Set) -> Result<(), Refusal> {
         let same = self.by_scope.get(&set.scope).into_iter().flatten();
-        let is_own = |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.user == set.user);
+        let is_own = |id: &&FreezeId| {
+            !id.is_halt() && self.get(**id).is_some_and(|frozen| frozen.user == set.user)
+        };
         match same.filter(is_own).nth(1) {
             None => Ok(()),
             Some(id) => ErrorCode::FreezeState.refuse(reasons::freeze_duplicate(*id)),
@@ -200,6 +282,7 @@ impl FreezeScope {
             Self::Destination { network, address } => {
                 reasons::destination_frozen(address, *network, freeze)
             }
+            Self::Everything if freeze.is_halt() => reasons::emergency_halt_in_force(freeze),
             Self::Everything => reasons::all_transfers_frozen(freeze),
         }
     }
@@ -233,6 +316,11 @@ impl Aggregate for Freezes {
         match command {
             Command::Set(set) => {
                 check_reason(&set.reason)?;
+                // Otherwise a compromised server could disguise a halt that it has heard of as a
+                // harmless freeze, and have a quorum lift that.
+                if set.freeze.is_halt() {
+                    return ErrorCode::IdTaken.refuse(reasons::freeze_id_reserved());
+                }
                 let same = ActiveFreeze {
                     scope: set.scope.clone(),
                     user: set.user,
@@ -248,6 +336,7 @@ impl Aggregate for Freezes {
                     Some(_) | None => ErrorCode::IdTaken.refuse(reasons::freeze_id_taken()),
                 }
             }
+            Command::RecordHalt(recorded) => self.record_halt(recorded),
             Command::Lift { freeze, proposal } => {
                 if self.active.contains_key(&freeze) {
                     return Ok(vec![Lifted { freeze, proposal }.into()]);
@@ -260,14 +349,15 @@ impl Aggregate for Freezes {
     fn evolve(&mut self, event: &FreezeEvent, _: Timestamp) -> Result<(), Corrupt> {
         let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
         match event {
-            FreezeEvent::Set(Set { freeze, scope, user, reason }) => {
-                if self.active.contains_key(freeze) || self.lifted.contains(freeze) {
+            FreezeEvent::Set(set) => {
+                if !self.impose(set.clone()) {
                     return corrupt("set already");
                 }
-                let frozen =
-                    ActiveFreeze { scope: scope.clone(), user: *user, reason: reason.clone() };
-                self.active.insert(*freeze, frozen);
-                self.by_scope.entry(scope.clone()).or_default().insert(*freeze);
+            }
+            FreezeEvent::HaltRecorded(recorded) => {
+                if !self.impose(recorded.to_freeze()) {
+                    return corrupt("set already");
+                }
             }
             FreezeEvent::Lifted(Lifted { freeze, proposal: _ }) => {
                 let Some(frozen) = self.active.remove(freeze) else {
@@ -279,7 +369,9 @@ impl Aggregate for Freezes {
                         self.by_scope.remove(&frozen.scope);
                     }
                 }
-                self.lifted.insert(*freeze);
+                let lifted =
+                    if freeze.is_halt() { &mut self.lifted_halts } else { &mut self.lifted };
+                lifted.insert(*freeze);
             }
         }
         Ok(())

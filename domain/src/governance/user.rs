@@ -23,7 +23,8 @@ pub struct User {
     pub roles: BTreeSet<Role>,
     /// The groups for which this user's approvals count.
     pub groups: BTreeSet<Label>,
-    /// The keys that the user signs with. Only approvers and compliance officers have any.
+    /// The keys that the user signs with. Only approvers, compliance officers and security
+    /// officers have any.
     pub approval_keys: Vec<ApprovalKey>,
     /// The SHA-256 of a one-time secret, whose holder may enroll this user's first sign-in
     /// credential.
@@ -68,7 +69,9 @@ impl User {
         if let Some(group) = groups.iter().find(|group| !group.is_id()) {
             return invalid(reasons::group_name_invalid(*id, group));
         }
-        let may_sign = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
+        let may_sign = [Role::Approver, Role::Compliance, Role::Officer]
+            .iter()
+            .any(|role| roles.contains(role));
         if !approval_keys.is_empty() && !may_sign {
             return invalid(reasons::approval_key_without_role(*id));
         }
@@ -94,8 +97,8 @@ named_enum! {
         Initiator = "initiator",
         /// Votes on proposals whose quorum includes one of the user's groups.
         Approver = "approver",
-        /// A security officer. Can single-handedly freeze, veto, tighten the policy and quarantine,
-        /// but can't release anything.
+        /// A security officer. Can single-handedly freeze, halt, suspend, veto, tighten the policy
+        /// and quarantine, but can't release anything.
         Officer = "officer",
         /// Requests key ceremonies and takes part in them.
         KeyCustodian = "key_custodian",

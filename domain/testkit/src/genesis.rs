@@ -93,9 +93,10 @@ pub fn policy() -> Policy {
     }
 }
 
-/// A user. Approvers and compliance officers get their [`key_of`] as an approval key.
+/// A user. Approvers, compliance officers and security officers get their [`key_of`] as an approval key.
 pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
-    let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
+    let signs =
+        [Role::Approver, Role::Compliance, Role::Officer].iter().any(|role| roles.contains(role));
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
     User {
         id,

@@ -12,20 +12,20 @@ use crate::{
 };
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
-    AccountId, Amount, Bytes, Command, DepositId, DiscrepancyId, FreezeId, ProposalId, Timestamp,
-    UserId,
+    AccountId, Amount, Bytes, Command, DepositId, DiscrepancyId, FreezeId, ProposalId,
+    SuspensionId, Timestamp, UserId,
     account::NameRequested,
     approval_message,
     deposit::{DepositOrigin, DepositSeen},
-    freeze::{self, FreezeScope},
-    governance::{GovernanceConfig, Role},
+    freeze::{self, FreezeScope, Halt, SignedHalt},
+    governance::{GovernanceConfig, Role, UserSuspended},
     key::Halted,
     policy::{
         Allowlist, Approvals, Delay, MaxFee, Policy, PolicyRule, PriceSource, RuleEffect, Scope,
         Threshold,
     },
     price::{Quote, Quoted},
-    proposal::{ReleaseKey, Unfreeze},
+    proposal::{LiftUnrecordedHalts, Reinstate, ReleaseKey, Unfreeze},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved, Shortfall},
     transfer::Stopped,
     wallet::OutPoint,
@@ -95,6 +95,25 @@ impl TestLedger {
     pub fn with_officers() -> Self {
         Self::new(governance_with_officers()).create_wallets().fund()
     }
+
+    /// An emergency halt of this log, signed now with the [`key_of`] `officer`.
+    pub fn signed_halt(&self, officer: UserId, reason: &str) -> SignedHalt {
+        let halt = Halt { officer, signed_at: self.now, reason: reason.to_owned() };
+        let log = self.state.governance.in_force().unwrap().log;
+        let signature = sign(&key_of(officer.0), &approval_message::halt(log, &halt));
+        SignedHalt { halt, signature }
+    }
+}
+
+/// The ID of the suspension that [`suspend`] imposes on `user`.
+pub const fn suspension_of(user: UserId) -> SuspensionId {
+    SuspensionId(Uuid::from_u128(user.0.as_u128() ^ 0x5000))
+}
+
+/// Builds the command by which `officer` suspends `user`.
+pub fn suspend(officer: UserId, user: UserId) -> Command {
+    let reason = "a stolen laptop".to_owned();
+    Command::SuspendUser(UserSuspended { suspension: suspension_of(user), user, officer, reason })
 }
 
 /// A placeholder signature, for building a value whose message must be rendered before it can be
@@ -141,6 +160,20 @@ pub fn stopped_and_released() -> TestLedger {
     run(&mut ledger, Command::SeeDeposit { deposit, seen });
     run(&mut ledger, Command::CreditDeposit { deposit, confirmations: 3 });
     run(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
+    run(&mut ledger, suspend(OLA, DAN));
+    let [recorded, unrecorded] =
+        ["the server lies", "a drill gone wrong"].map(|reason| ledger.signed_halt(OLA, reason));
+    let halt = recorded.halt.id(LOG);
+    run(&mut ledger, Command::RecordHalt(recorded));
+    for (n, subject) in [
+        (0xa3, Reinstate { suspensions: [suspension_of(DAN)].into() }.into()),
+        (0xa4, Unfreeze { freezes: [halt].into() }.into()),
+        (0xa5, LiftUnrecordedHalts { halts: vec![unrecorded] }.into()),
+    ] {
+        let (proposal, propose) = propose(&ledger, n, subject);
+        run(&mut ledger, propose);
+        ledger.approve(proposal, &[ANN, BEN]);
+    }
     ledger
 }
 

@@ -2,7 +2,10 @@
 
 use crate::{Column, Lookup, Projection};
 use serde_json::json;
-use strongroom_domain::{Event, freeze::FreezeEvent};
+use strongroom_domain::{
+    Event,
+    freeze::{FreezeEvent, Set},
+};
 
 pub static FREEZES: Projection = Projection {
     name: "freezes",
@@ -22,6 +25,10 @@ pub static FREEZES: Projection = Projection {
         .filterable(),
         Column::text("covers", "every transfer", "What is frozen, in words."),
         Column::json("scope", r#""everything""#, "What is frozen, as it was requested."),
+        Column::boolean(
+            "emergency_halt",
+            "Whether it is an emergency halt, which also stops key ceremonies and proofs.",
+        ),
         Column::id("set_by", "The officer who set the freeze."),
         Column::text("reason", "A client reported a theft.", "Why the officer set the freeze."),
         Column::time("lifted_at", "When the freeze was lifted.").optional(),
@@ -29,12 +36,16 @@ pub static FREEZES: Projection = Projection {
     ],
     apply: |rows, logged| {
         let Event::Freeze(event) = logged.event else { return Ok(()) };
-        match event {
-            FreezeEvent::Set(set) => rows.insert(json!({
+        let row = |set: &Set| {
+            json!({
                 "freeze": set.freeze, "set_at": logged.time, "state": "in_force",
                 "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
-                "reason": set.reason,
-            })),
+                "reason": set.reason, "emergency_halt": set.freeze.is_halt(),
+            })
+        };
+        match event {
+            FreezeEvent::Set(set) => rows.insert(row(set)),
+            FreezeEvent::HaltRecorded(recorded) => rows.insert(row(&recorded.to_freeze())),
             FreezeEvent::Lifted(lifted) => rows.update(
                 &[&lifted.freeze],
                 json!({

@@ -11,8 +11,8 @@ pub struct FreshHost {
     pub directory: PathBuf,
     /// A free port.
     pub port: u16,
-    /// Another one, for a server's `monitor`.
-    pub monitor_port: u16,
+    /// Another one, for a server's `monitor` or a signer's `halt_listen`.
+    pub second_port: u16,
     process: Option<Process>,
 }
 
@@ -20,7 +20,7 @@ impl FreshHost {
     pub fn new(root: &Path, name: &str) -> Self {
         let directory = root.join(name);
         std::fs::create_dir_all(directory.join("etc")).expect("a directory");
-        Self { directory, port: free_port(), monitor_port: free_port(), process: None }
+        Self { directory, port: free_port(), second_port: free_port(), process: None }
     }
 
     /// Adds only `--config` to a line without quotes.

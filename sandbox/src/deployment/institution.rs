@@ -29,7 +29,7 @@ pub struct User {
     /// The name in the governance configuration's specification.
     pub name: String,
     pub token_file: PathBuf,
-    /// Approvers have an approval key; the second path is that of its passphrase.
+    /// Approvers and the officer have an approval key; the second path is that of its passphrase.
     pub key: Option<(PathBuf, PathBuf)>,
 }
 
@@ -172,7 +172,7 @@ impl Institution {
             .collect();
         let initiator = User::new(&users, "initiator");
         let auditor = User::new(&users, "auditor");
-        let officer = User::new(&users, "officer");
+        let officer = User::new(&users, "officer").with_key(binaries, &users);
         let administrator = User::new(&users, "administrator");
         let custodians = ["custodian-1", "custodian-2"].map(|name| User::new(&users, name));
         let spec = server.join("governance.toml");
@@ -247,6 +247,9 @@ fn specification(
             "\n[[users]]\nname = {:?}\nid = \"{}\"\nroles = [\"{role}\"]\n",
             user.name, user.id
         );
+        if let Some((key, _)) = &user.key {
+            let _ = writeln!(text, "approval_key_files = [{key:?}]");
+        }
     }
     for user in approvers {
         let (key, _) = user.key.as_ref().expect("an approver");

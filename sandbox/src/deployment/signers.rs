@@ -18,6 +18,8 @@ pub struct SignerProcess {
     pub directory: PathBuf,
     pub data: PathBuf,
     pub port: u16,
+    /// Where it accepts emergency halts.
+    pub halt_port: u16,
     /// Only the fourth signer has one.
     pub hsm: Option<Hsm>,
     /// The executable that it starts next, if that isn't the one that was built.
@@ -48,8 +50,7 @@ impl SignerProcess {
         std::fs::create_dir_all(&directory).expect("a directory");
         write_private(&directory.join("passphrase"), random_text());
         // `configuration` replaces this file before the signer starts.
-        let text =
-            "listen = '127.0.0.1:3010'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
+        let text = "listen = '127.0.0.1:3010'\nhalt_listen = '127.0.0.1:3011'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
         std::fs::write(directory.join("signer.toml"), text).expect("a file");
         let mut setup = binaries.signer();
         setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
@@ -96,6 +97,7 @@ impl SignerProcess {
             directory,
             data,
             port: free_port(),
+            halt_port: free_port(),
             hsm,
             program: None,
             sealed_by: None,
@@ -129,7 +131,10 @@ impl SignerProcess {
     }
 
     fn configuration(&self) -> PathBuf {
-        let mut text = format!("listen = \"127.0.0.1:{}\"\ndata = {:?}\n", self.port, self.data);
+        let mut text = format!(
+            "listen = \"127.0.0.1:{}\"\nhalt_listen = \"127.0.0.1:{}\"\ndata = {:?}\n",
+            self.port, self.halt_port, self.data
+        );
         match &self.sealed_by {
             Some(tables) => text.push_str(tables),
             None => text.push_str(&format!(

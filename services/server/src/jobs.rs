@@ -16,6 +16,7 @@ use strongroom_commands::{
     checkpoints::Checkpoints,
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
+    emergencies::Emergencies,
     internal_transfers::InternalTransfers,
     issuer_freezes::IssuerFreezes,
     mempool::MempoolScanner,
@@ -98,6 +99,7 @@ pub(super) fn start(
     });
     worker.start(mempool_scanner(config, bus, &nodes));
     worker.start(SignerHealth(signers.clone()));
+    worker.start(Emergencies { bus: bus.clone(), signers: signers.clone() });
     worker.start(Screenings(bus.clone()));
     worker.start(Overdrafts(bus.clone()));
     worker.start(MissingNodes { bus: bus.clone(), nodes: Arc::clone(&nodes) });

@@ -129,7 +129,7 @@ impl Server {
         let directory = DataDirectory::open(&config.data)?;
         directory.check_room()?;
         let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
-        Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now)).await
+        Box::pin(Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now))).await
     }
 
     /// Opens a server whose data directory `sealer` decrypts. `clock` is used for sessions, codes and signed requests.

@@ -63,7 +63,7 @@ impl Process {
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let settings = format!(
-            "listen = \"127.0.0.1:{port}\"\ndata = \"{}\"\n\
+            "listen = \"127.0.0.1:{port}\"\nhalt_listen = '127.0.0.1:0'\ndata = \"{}\"\n\
              [sealing]\npassphrase_file = \"{}\"\n",
             directory.join("data").display(),
             passphrase.display(),

@@ -56,9 +56,10 @@ pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
         let new_approvers = now.approvers.difference(&before.approvers);
         lines.extend(new_approvers.map(|id| format!("{id} is a new approver")));
     }
-    lines.extend(state.freezes.active().map(|(_, frozen)| {
+    lines.extend(state.freezes.active().map(|(id, frozen)| {
         let reason = frozen.reason.escape_default();
-        format!("FROZEN: {}, because: {reason}", frozen.scope)
+        let kind = if id.is_halt() { "EMERGENCY HALT" } else { "FROZEN" };
+        format!("{kind}: {}, because: {reason}", frozen.scope)
     }));
     if lines.is_empty() {
         lines.push("nothing that matters here, and nothing is frozen".to_owned());

@@ -7,7 +7,7 @@ use super::{Config, Sealing};
 
 /// Parses a minimal configuration followed by `rest`, and returns its sealing key or the error.
 fn read(rest: &str) -> Result<Sealing, crate::BoxError> {
-    let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
+    let fixed = "listen = '127.0.0.1:1'\nhalt_listen = '127.0.0.1:0'\ndata = 'd'\n";
     let config = Config::parse(&format!("{fixed}{rest}"));
     config.map(|config| config.sealing)
 }

@@ -28,6 +28,7 @@ use crate::{BoxError, GENESIS_FILE, pinned_genesis};
 
 const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
 const DEFAULT_PORT: u16 = 3010;
+const DEFAULT_HALT_PORT: u16 = 3011;
 
 #[derive(Args)]
 pub(crate) struct SetupArguments {
@@ -36,6 +37,10 @@ pub(crate) struct SetupArguments {
     /// The address at which the server reaches this signer. Defaults to this host's name
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
+    /// The address at which security officers reach this signer to halt it. Defaults to the same
+    /// host, and port 3011
+    #[arg(long, value_name = "HOST:PORT")]
+    halt_address: Option<String>,
     #[command(flatten)]
     file: SignerConfigFile,
 }
@@ -76,7 +81,7 @@ pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), BoxError> {
     writeln!(
         stdout(),
         "enrollment file: {path}\nfingerprint: {fingerprint}\n\
-         Give the enrollment file to the server's operator, and tell the approvers its fingerprint by telephone."
+         Give the enrollment file to the server's operator and the security officers, and tell the approvers its fingerprint by telephone."
     )?;
     Ok(())
 }
@@ -87,19 +92,28 @@ fn create_signer(
     mut enrollment_file: File,
 ) -> Result<String, BoxError> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
+    let halt_port = arguments.halt_address.as_deref().map_or(Ok(DEFAULT_HALT_PORT), port_of)?;
+    if port == halt_port {
+        return Err(format!("port {port} can't serve both: choose another --halt-address").into());
+    }
     if !arguments.file.config.try_exists()? {
-        write_configuration(&arguments.file.config, port)?;
+        write_configuration(&arguments.file.config, port, halt_port)?;
     }
     let config = arguments.file.read_as_owner()?;
     let address = match &arguments.address {
         Some(address) => address.clone(),
         None => format!("{}:{}", host_name()?, config.listen.port()),
     };
+    let halt_address = arguments.halt_address.clone().unwrap_or_else(|| {
+        let (host, _) = address.rsplit_once(':').unwrap_or_default();
+        format!("{host}:{}", config.halt_listen.port())
+    });
     config.sealing.check_new()?;
     let source = config.key_stores()?.source(&config.sealing)?;
     let enrollment = Identity::create_under(&config.data, &arguments.name, &source)?;
     create_records(&config.data)?;
-    writeln!(enrollment_file, "{:#}", json!({ "signer": enrollment, "address": address }))?;
+    let fields = json!({ "signer": enrollment, "address": address, "halt_address": halt_address });
+    writeln!(enrollment_file, "{fields:#}")?;
     enrollment_file.sync_all()?;
     Ok(enrollment.fingerprint()?)
 }
@@ -125,7 +139,7 @@ fn host_name() -> Result<String, BoxError> {
 
 /// Writes a random passphrase file, and then a default configuration that refers to it. After a
 /// crash between the two, the next run reuses the passphrase.
-fn write_configuration(path: &Path, port: u16) -> Result<(), BoxError> {
+fn write_configuration(path: &Path, port: u16, halt_port: u16) -> Result<(), BoxError> {
     let path = std::path::absolute(path)?;
     let is_default = path == Path::new(DEFAULT_CONFIG);
     let data = if is_default { PathBuf::from(DEFAULT_DATA) } else { path.with_file_name("data") };
@@ -147,6 +161,8 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), BoxError> {
     let text = format!(
         "# The server connects to this address. Let no other host reach it.\n\
          listen = \"0.0.0.0:{port}\"\n\
+         # Security officers send emergency halts here. Let them reach it, but not the server.\n\
+         halt_listen = \"0.0.0.0:{halt_port}\"\n\
          data = {}\n\n\
          # The key that encrypts the signer's files. Together they reveal its key shares, so keep\n\
          # them apart in backups. docs/operate/at-rest.md shows how to use an HSM or Vault instead.\n\

@@ -12,6 +12,7 @@ mod ceremony;
 mod ceremony_rounds;
 mod change;
 mod device;
+mod halts;
 mod messages;
 mod multisig;
 mod old_shares;
@@ -105,6 +106,7 @@ pub struct Signer {
     /// The last description reported by the HSM.
     hsm_description: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
+    halt_view: Mutex<halts::HaltView>,
     signing_history: SigningHistory,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
@@ -186,6 +188,7 @@ impl Signer {
         // Nothing more can be signed for transfers that have ended.
         let state = follower.verified()?.state();
         signing_history.retain(|id| !state.has_ended(id));
+        let halt_view = Mutex::new(halts::HaltView::new(state));
         snapshot::write_if_due(&directory, &sealer, &mut follower);
         Ok(Self {
             identity,
@@ -199,6 +202,7 @@ impl Signer {
             build,
             hsm_description: Mutex::default(),
             follower: RwLock::new(follower),
+            halt_view,
             signing_history,
             ceremonies: Mutex::default(),
             sessions: Mutex::default(),
@@ -233,14 +237,17 @@ impl Signer {
                     .map(|entries| SignerResponse::Entries { entries })
                     .map_err(SignerRequestError::from)
             }
-            SignerRequest::BeginCeremony { key } => self.begin_ceremony(key),
+            SignerRequest::BeginCeremony { key } => self.unless_halted(|| self.begin_ceremony(key)),
             SignerRequest::Abstain { transfer } => self.abstain(transfer),
-            SignerRequest::SignAlone { transfer, attempt } => self.sign_alone(transfer, attempt),
+            SignerRequest::SignAlone { transfer, attempt } => {
+                self.unless_halted(|| self.sign_alone(transfer, attempt))
+            }
             SignerRequest::Probe { key } => self.probe(key),
             SignerRequest::Step { work, session, round, broadcasts, private_messages } => {
                 let broadcasts = broadcasts.as_slice();
                 let encrypted = private_messages.as_slice();
-                self.step(work, RoundMessages { session: &session, round, broadcasts, encrypted })
+                let messages = RoundMessages { session: &session, round, broadcasts, encrypted };
+                self.unless_halted(|| self.step(work, messages))
             }
             SignerRequest::Cosign { old, proof, checkpoint } => {
                 self.cosign(old, &proof, &checkpoint)
@@ -270,6 +277,20 @@ impl Signer {
                 SignerResponse::Corrupt { reason, culprit }
             }
         }
+    }
+
+    /// Runs a request that uses a wallet key, unless an emergency halt is in force.
+    ///
+    /// It checks again afterward, so that a request which the server has stalled releases nothing
+    /// once an officer holds the signer's receipt. To the protocol, that is a lost response.
+    fn unless_halted(
+        &self,
+        use_key: impl FnOnce() -> Result<SignerResponse, SignerRequestError>,
+    ) -> Result<SignerResponse, SignerRequestError> {
+        self.require_not_halted()?;
+        let response = use_key()?;
+        self.require_not_halted()?;
+        Ok(response)
     }
 
     /// Dispatches one round of a ceremony, a proof or a signing session.
@@ -310,6 +331,7 @@ impl Signer {
             protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
             free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
             report,
+            halts: self.unrecorded_halts(),
         }
     }
 
@@ -328,6 +350,9 @@ impl Signer {
         self.signing_history.read(read_at, follower.arrivals().newest());
         if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
             self.signing_history.keep_signed_head(signed_head);
+        }
+        if let Ok(verified) = follower.verified() {
+            *self.halt_view() = halts::HaltView::new(verified.state());
         }
         let arrivals = follower.unwritten_arrivals();
         drop(follower);

@@ -12,6 +12,7 @@
 //! ([`crate::arrivals`]).
 
 mod bans;
+mod halts;
 mod offline_sessions;
 
 use std::{
@@ -23,8 +24,8 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
-    AddressPath, Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, WalletId,
-    governance::LogRolledBack, protocol::SignedHead, reasons, wallet::ConflictKey,
+    AddressPath, Bytes, Digest, ErrorCode, FreezeId, Head, Refusal, Timestamp, TransferId,
+    WalletId, governance::LogRolledBack, protocol::SignedHead, reasons, wallet::ConflictKey,
 };
 
 use crate::{
@@ -33,6 +34,7 @@ use crate::{
 };
 
 pub use bans::BannedParticipant;
+pub use halts::StoredHalt;
 pub use offline_sessions::FinishedOfflineSession;
 
 /// One record of the journal. The variant names are part of the on-disk format.
@@ -55,6 +57,8 @@ pub enum JournalRecord {
     Arrived(Arrival),
     /// A participant cheated, so this signer no longer uses these shares with it.
     Banned(BannedParticipant),
+    /// A security officer sent an emergency halt.
+    Halted(StoredHalt),
     /// An upper bound on when entries arrived. Written before the head that it refers to.
     Marked(ArrivalMark),
     /// This air-gapped signer completed an offline session, whose responses may have left the host.
@@ -154,6 +158,7 @@ struct HistoryIndex {
     /// Transfers for which only a cancellation may be signed.
     abstained: BTreeSet<TransferId>,
     banned: BTreeSet<BannedParticipant>,
+    halts: BTreeMap<FreezeId, StoredHalt>,
     /// Oldest first.
     offline_sessions: Vec<FinishedOfflineSession>,
     /// The last verified entry. The log copy on disk must reach it.
@@ -254,6 +259,7 @@ impl SigningHistory {
                     rolled_back = Some(certificate);
                 }
                 JournalRecord::Banned(banned) => drop(index.banned.insert(banned)),
+                JournalRecord::Halted(stored) => drop(index.halts.insert(stored.id, stored)),
                 JournalRecord::Abstained(transfer) => drop(index.abstained.insert(transfer)),
                 JournalRecord::OfflineSessionCompleted(offline_session) => {
                     index.offline_sessions.push(offline_session);
@@ -297,6 +303,7 @@ impl SigningHistory {
         let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
         rolled_back
             .chain(index.banned.iter().copied().map(JournalRecord::Banned))
+            .chain(index.halts.values().cloned().map(JournalRecord::Halted))
             .chain(index.abstained.iter().copied().map(JournalRecord::Abstained))
             .chain(
                 index.offline_sessions.iter().cloned().map(JournalRecord::OfflineSessionCompleted),
@@ -582,6 +589,7 @@ const fn time_of(record: &JournalRecord) -> Timestamp {
         | JournalRecord::Cosigned(_)
         | JournalRecord::RolledBack(_)
         | JournalRecord::SignedHead(_)
+        | JournalRecord::Halted(_)
         | JournalRecord::Banned(_) => Timestamp::EPOCH,
     }
 }

@@ -3,11 +3,14 @@
 //!
 //! The Strongroom server always initiates the connection, so it is the TLS client here. [`Server`]
 //! is the signer's own listener, and [`PinnedServers`] holds the keys that may connect to it.
+//! Security officers send emergency halts to a separate listener, [`HaltPort`].
 
 mod connection;
+mod halt_port;
 mod server;
 mod servers;
 
+pub use halt_port::HaltPort;
 pub use server::{Limits, Server, ShutdownHandle};
 pub use servers::PinnedServers;
 

@@ -46,7 +46,7 @@ impl Home {
     /// Writes the configuration file `name` with this `[sealing]` table, and returns its path.
     fn settings(&self, name: &str, sealing: &str) -> PathBuf {
         let text = format!(
-            "listen = '127.0.0.1:{}'\ndata = '{}'\n{sealing}",
+            "listen = '127.0.0.1:{}'\nhalt_listen = '127.0.0.1:0'\ndata = '{}'\n{sealing}",
             self.port,
             self.path("data").display(),
         );

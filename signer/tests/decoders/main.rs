@@ -92,6 +92,7 @@ macro_rules! no_panic_tests {
 
 no_panic_tests! {
     frames_survive_any_bytes "frame" 512
+    halts_survive_any_bytes "halt" 512
     requests_survive_any_bytes "request" 512
     responses_survive_any_bytes "response" 512
     certificates_survive_any_bytes "certificate" 512

@@ -80,6 +80,7 @@ fn generated_seeds_are_accepted() {
         keep(format!("codes-{number}"), bytes);
     }
     keep("snapshot-0".to_owned(), &decoders::snapshot_seed());
+    keep("halt-0".to_owned(), &decoders::halt_seed());
     keep("envelope-0".to_owned(), &[1]);
     keep("mnemonic-0".to_owned(), &[0]);
     keep(

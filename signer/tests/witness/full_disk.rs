@@ -27,7 +27,7 @@ fn run_until_exit(home: &SignerHome, requests: &[SignerRequest]) -> String {
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
     fs::write(data.join("genesis"), home.genesis().to_string()).unwrap();
     write_durably(&data.join("passphrase"), passphrase().expose(), IfExists::Keep).unwrap();
-    let config = "listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
+    let config = "listen = '127.0.0.1:0'\nhalt_listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
     fs::write(data.join("signer.toml"), config).unwrap();
     // Ignore `SIGXFSZ`, so that writes fail instead of killing the process. `timeout` kills a
     // signer that wrongly keeps running.

@@ -58,7 +58,12 @@ impl Hosts {
         for (signer, name) in self.signers.iter().zip(SIGNERS) {
             let address = format!("127.0.0.1:{}", signer.port);
             let values = [("zurich-1", name), ("10.0.0.11:3010", address.as_str())];
-            create(signer, name, &command("strongroom-signer setup", &values));
+            let setup = command("strongroom-signer setup", &values);
+            create(
+                signer,
+                name,
+                &format!("{setup} --halt-address 127.0.0.1:{}", signer.second_port),
+            );
         }
         let url = self.url();
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
@@ -84,7 +89,7 @@ impl Hosts {
         let setup = command("strongroom-server setup", &values);
         let setup = format!(
             "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{}",
-            server.port, server.monitor_port
+            server.port, server.second_port
         );
         server.write("database.sql", &server.run(&setup));
         let script = server.directory.join("database.sql");
@@ -153,6 +158,17 @@ impl Hosts {
         self.server.start("strongroom-server serve", is_ready);
     }
 
+    /// Anna, who is also a security officer, tests that she could halt the signers.
+    fn drill_halt(&self) {
+        let anna = &self.laptops[0];
+        let files = SIGNERS.map(|name| format!("{name}.enrollment"));
+        for (signer, file) in self.signers.iter().zip(&files) {
+            anna.write(file, &signer.read(file));
+        }
+        anna.run(&command("strongroom halt setup", &[("signers/*.enrollment", &files.join(" "))]));
+        anna.run(&command("strongroom halt drill", &[]));
+    }
+
     /// Ben and Chloe run the line that Anna's command printed.
     fn approve(&self, output: &str) {
         let (_, rest) = output.split_once("strongroom approve ").expect(output);
@@ -193,6 +209,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     hosts.start(&pin);
     let checked = hosts.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
+    hosts.drill_halt();
     let created = hosts.create_wallet();
 
     let anna = &hosts.laptops[0];

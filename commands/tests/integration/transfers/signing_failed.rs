@@ -85,6 +85,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             protocol_version: 1,
             free_bytes: None,
             report: None,
+            halts: Vec::new(),
         },
         SignerResponse::Confirmed { confirmed },
         SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },

@@ -48,14 +48,20 @@ impl ProposalAction for Unfreeze {
             1 => phrase!("LIFT A FREEZE"),
             count => phrase!("LIFT {} FREEZES", count),
         };
+        // Halts come first, so that none can hide among a thousand freezes.
+        let (halts, others): (Vec<FreezeId>, Vec<_>) =
+            self.freezes.iter().partition(|id| id.is_halt());
+        let warning =
+            "WARNING: this lifts an EMERGENCY HALT. Ask its officer whether that is safe.";
         Message::default()
             .field(title, "so that transfers resume")
-            .and(self.freezes.iter().map(|id| describe(state, names, *id)).collect())
+            .lines((!halts.is_empty()).then_some(warning))
+            .and(halts.into_iter().chain(others).map(|id| describe(state, names, id)).collect())
     }
 }
 
 fn describe(state: &State, names: LabelResolver<'_>, id: FreezeId) -> Message {
-    let message = Message::default().field("Freeze:", id);
+    let message = Message::default().field(if id.is_halt() { "HALT:" } else { "Freeze:" }, id);
     let Some(frozen) = state.freezes.get(id) else {
         return message.field("Status:", "already lifted");
     };

@@ -146,6 +146,7 @@ impl CustodyStory {
                 matches!(set.scope, FreezeScope::Wallet(id) if self.concerns(Stream::Wallet(id)))
                     && self.freezes.insert(set.freeze)
             }
+            FreezeEvent::HaltRecorded(recorded) => self.freezes.insert(recorded.freeze),
             FreezeEvent::Lifted(lifted) => self.freezes.remove(&lifted.freeze),
         }
     }

@@ -68,6 +68,16 @@ impl Narrator<'_> {
                 set.scope,
                 set.reason
             ),
+            FreezeEvent::HaltRecorded(recorded) => format!(
+                "{} halted all signers: {:?}\n{}",
+                self.user(recorded.signed.halt.officer),
+                recorded.signed.halt.reason,
+                if recorded.unverified_by.is_some() {
+                    "The signature is not verified: a quorum recorded this halt only to lift it."
+                } else {
+                    "No signer uses a key until a quorum lifts the halt."
+                }
+            ),
             FreezeEvent::Lifted(lifted) => format!("A quorum lifted freeze {}.", lifted.freeze),
         }
     }

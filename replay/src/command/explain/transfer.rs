@@ -189,6 +189,7 @@ impl TransferStory {
         let Some(intent) = request.and(self.intent.as_ref()) else { return false };
         match event {
             FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
+            FreezeEvent::HaltRecorded(recorded) => self.frozen_by.insert(recorded.freeze),
             FreezeEvent::Set(set) => {
                 let payers = intent.payers().into_iter();
                 let mut active_accounts =

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use strongroom_api::{access::ApiTokens, config::Config};
 use strongroom_cli::wait_for;
 use strongroom_domain::{
+    freeze::HaltKeys,
     policy::{FindingKind, lint, lint_observers},
     reason::ReasonRenderer,
 };
@@ -28,6 +29,7 @@ pub(crate) fn checks(config: &Config) -> Vec<(&'static str, Result<String>)> {
     vec![
         ("reconciliation", reconciliation(config)),
         ("policy", policy(config)),
+        ("emergency halt", emergency_halt(config)),
         ("passphrase", passphrase(&config.passphrase_file, &config.data)),
         ("API tokens", wait_for(tokens(config))),
         ("node connections", node_connections(&config.nodes)),
@@ -63,6 +65,15 @@ fn policy(config: &Config) -> Result<String> {
         ));
     }
     unless_warnings(&warnings, "every public network requires an observer")
+}
+
+fn emergency_halt(config: &Config) -> Result<String> {
+    ensure!(
+        !HaltKeys::new(read_governance(config)?.in_force()?).is_empty(),
+        "no one can halt the signers without this server: enroll an Ed25519 or P-256 approval key \
+         for a security officer (docs/operate/emergency-halt.md)"
+    );
+    Ok("a security officer has a key for it".to_owned())
 }
 
 fn passphrase(file: &Path, data: &Path) -> Result<String> {

@@ -17,6 +17,7 @@ mod entries;
 mod envelopes;
 mod frames;
 mod frost;
+mod halts;
 mod journals;
 mod messages;
 mod mnemonic;
@@ -32,6 +33,7 @@ pub type Decoder = fn(&[u8]) -> bool;
 /// All harnesses, by the name of their fuzz target. The names of a target's seeds start with it.
 pub const ALL: &[(&str, Decoder)] = &[
     ("frame", frames::read),
+    ("halt", halts::read),
     ("request", messages::request),
     ("response", messages::response),
     ("certificate", messages::certificate),
@@ -64,6 +66,7 @@ pub fn decoder(name: &str) -> Decoder {
 pub use codes::seeds as code_seeds;
 pub use entries::snapshot_seed;
 pub use frost::seeds as frost_seeds;
+pub use halts::seed as halt_seed;
 pub use private_messages::seal as seal_private_message;
 pub use rounds::{KINDS as ROUNDS, message as message_of_round, packages as public_packages};
 

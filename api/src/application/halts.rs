@@ -1,0 +1,95 @@
+//! Emergency halts. Officers send them straight to the signers with `strongroom halt`. These
+//! operations serve a server that is still trusted: they pass a halt on to every signer, and list
+//! the halts that a quorum has yet to lift.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_domain::{
+    Bytes, Command, FreezeId, Timestamp,
+    freeze::{Halt, SignedHalt},
+    governance::Role,
+};
+use utoipa::ToSchema;
+
+use super::{
+    ApiError, Application, Call, Operation,
+    operation::{get, post},
+    views,
+};
+use crate::authorization::LoadShedding;
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    vec![
+        post("halt", "/api/v1/halts", Application::record_halt)
+            .says(
+                "Records an emergency halt: no signer uses a key until a quorum lifts it.",
+                "A compromised server can drop this request, so send the halt straight to the \
+                 signers too, as `strongroom halt` does. docs/operate/emergency-halt.md has the \
+                 text to sign.",
+            )
+            // It needs no step-up, because the halt is signed with an approval key.
+            .roles(&[Role::Officer])
+            .under_load(LoadShedding::NeverRefused)
+            .status(201),
+        get("read_halts", "/api/v1/halts", |application, _| async move { Ok(application.halts()) })
+            .says(
+                "Lists the emergency halts in force.",
+                "An `unfreeze` proposal lifts a recorded halt, and a `lift_unrecorded_halts` \
+                 proposal any other.",
+            )
+            .under_load(LoadShedding::BeforeOthers)
+            .list_of::<views::EmergencyHalt>(),
+    ]
+}
+
+/// A halt that the caller has signed.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordHalt {
+    /// The time in the signed text.
+    #[schema(value_type = String)]
+    signed_at: Timestamp,
+    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
+    reason: String,
+    /// The signature by one of the caller's Ed25519 or P-256 approval keys, in hex.
+    #[schema(value_type = String)]
+    signature: Bytes,
+}
+
+impl Application {
+    async fn record_halt(self, call: Call<RecordHalt>) -> Result<views::HaltRecorded, ApiError> {
+        let Call { caller, request, idempotency, .. } = call;
+        let RecordHalt { signed_at, reason, signature } = request;
+        let halt = Halt { officer: caller.user, signed_at, reason };
+        let log = self.bus().read(|state| state.governance.in_force().map(|active| active.log))?;
+        let response = json!({ "halt": halt.id(log) });
+        let command = Command::RecordHalt(SignedHalt { halt, signature });
+        self.respond(&caller, idempotency, command, response).await
+    }
+
+    /// Returns the halts in force: first those in the log, then those that only signers have.
+    fn halts(&self) -> Vec<views::EmergencyHalt> {
+        let mut halts: Vec<_> = self.bus().read(|state| {
+            let recorded = state.freezes.active().filter(|(id, _)| id.is_halt());
+            let views = recorded.map(|(id, halt)| views::EmergencyHalt {
+                halt: id.to_string(),
+                officer: halt.user.to_string(),
+                reason: halt.reason.clone(),
+                unrecorded: None,
+            });
+            views.collect()
+        });
+        let reported = self.0.parts.signers.unrecorded_halts().into_values().flatten();
+        let unrecorded: BTreeMap<FreezeId, SignedHalt> = reported.collect();
+        halts.extend(unrecorded.into_iter().map(|(id, signed)| views::EmergencyHalt {
+            halt: id.to_string(),
+            officer: signed.halt.officer.to_string(),
+            unrecorded: Some(views::json(&signed)),
+            reason: signed.halt.reason,
+        }));
+        halts
+    }
+}

@@ -1,0 +1,174 @@
+//! `strongroom halt`: a security officer stops every signer without the server.
+//!
+//! Everything that a halt needs is in the `[halt]` table of the officer's configuration, which
+//! `halt setup` writes in advance.
+
+mod delivery;
+mod setup;
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime},
+};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Bytes, FreezeId, LogId, SignerId, approval_message,
+    freeze::{Halt, MAX_REASON, SignedHalt, halt_wire::HaltRequest},
+    policy::Label,
+};
+use tokio::time::timeout;
+
+use self::{delivery::deliver_to_all, setup::HaltSetup};
+use crate::{CliOutput, UserConfig, UserConfigFile, wait_for};
+
+/// How long to wait for the server, which must not delay the result.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The `[halt]` table of a user's configuration.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct HaltConfig {
+    /// The ID of the log whose signers to halt.
+    pub log: LogId,
+    /// The connected signers, by name.
+    pub signers: BTreeMap<Label, HaltTarget>,
+}
+
+/// How an officer reaches one signer, and verifies its receipt.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct HaltTarget {
+    /// The signer's halt port, as `HOST:PORT`.
+    pub address: String,
+    /// The signer's ID.
+    pub id: SignerId,
+    /// The signer's Ed25519 identity key.
+    pub identity_key: Bytes,
+}
+
+#[derive(Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct HaltArguments {
+    /// Why you halt the signers. Omit personal data: it can't be deleted from the log.
+    #[arg(long, required = true)]
+    reason: Option<String>,
+    #[command(flatten)]
+    config: UserConfigFile,
+    #[command(subcommand)]
+    command: Option<HaltCommand>,
+}
+
+#[derive(Subcommand)]
+enum HaltCommand {
+    /// Store the signers' addresses and keys in your configuration. Do this before you need it.
+    Setup(HaltSetup),
+    /// Test that every signer would accept your halt. This stops nothing.
+    Drill,
+    /// List the halts in force, as the server knows them.
+    List,
+    /// Propose to lift halts.
+    Lift {
+        /// The IDs of the halts.
+        #[arg(required = true)]
+        halts: Vec<FreezeId>,
+    },
+}
+
+impl HaltArguments {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let config = &self.config;
+        match &self.command {
+            None => halt(&config.read()?, self.reason.as_deref().unwrap_or_default(), stdout),
+            Some(HaltCommand::Setup(setup)) => setup.run(config, stdout),
+            Some(HaltCommand::Drill) => drill(&config.read()?, stdout),
+            Some(HaltCommand::List) => stdout.json(&config.get("/halts")?),
+            Some(HaltCommand::Lift { halts }) => lift(config, halts, stdout),
+        }
+    }
+}
+
+fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let is_valid = !reason.trim().is_empty() && reason.len() <= MAX_REASON;
+    ensure!(is_valid, "the reason must have 1 to {MAX_REASON} bytes");
+    let (targets, request) = sign(config, reason, false)?;
+    let Halt { signed_at, reason, .. } = &request.signed.halt;
+    let id = request.signed.halt.id(targets.log);
+    // The server hears of it last, because a compromised one would use the time to get signatures.
+    let failed = deliver_to_all(targets, &request, stdout)?;
+    let signature = &request.signed.signature;
+    let body = json!({ "signed_at": signed_at, "reason": reason, "signature": signature });
+    let recorded = wait_for(async {
+        let server = config.connect()?;
+        let response = timeout(SERVER_TIMEOUT, server.post("/halts", &body)).await;
+        response.context("it didn't respond")?
+    });
+    match recorded {
+        Ok(_) => stdout.text("server: reports that it has recorded the halt\n")?,
+        Err(error) => stdout.text(&format!("server: has not recorded the halt: {error}\n"))?,
+    }
+    if !failed.is_empty() {
+        bail!(
+            "halt {id} is NOT confirmed by {}. Run `systemctl stop strongroom-signer` there, or cut \
+             the power",
+            failed.join(", ")
+        );
+    }
+    stdout.text(&format!(
+        "Every signer in your configuration has stored halt {id}.\n\
+         Tell the custodians of air-gapped signers and external cosigners to sign nothing.\n\
+         To resume, a quorum must approve `strongroom halt lift {id}`.\n"
+    ))
+}
+
+fn drill(config: &UserConfig, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let (targets, request) = sign(config, "drill", true)?;
+    let failed = deliver_to_all(targets, &request, stdout)?;
+    ensure!(failed.is_empty(), "you could not halt {}", failed.join(", "));
+    stdout.text("Every signer in your configuration would accept your halt. Nothing was stopped.\n")
+}
+
+fn sign<'a>(
+    config: &'a UserConfig,
+    reason: &str,
+    is_drill: bool,
+) -> Result<(&'a HaltConfig, HaltRequest)> {
+    let targets = config.halt.as_ref().filter(|targets| !targets.signers.is_empty()).context(
+        "your configuration names no signers: run `strongroom halt setup`. In an emergency, run \
+         `systemctl stop strongroom-signer` on each signer instead",
+    )?;
+    let officer = config.user_id()?;
+    let halt = Halt { officer, signed_at: SystemTime::now().into(), reason: reason.to_owned() };
+    let render = if is_drill { approval_message::halt_drill } else { approval_message::halt };
+    let signature = config.approval_key()?.sign(&render(targets.log, &halt))?;
+    Ok((targets, HaltRequest { is_drill, signed: SignedHalt { halt, signature } }))
+}
+
+/// Opens one proposal for the recorded halts, and one for those that only signers have.
+fn lift(config: &UserConfigFile, ids: &[FreezeId], stdout: &mut CliOutput<'_>) -> Result<()> {
+    let listed = config.get("/halts")?;
+    let mut recorded = Vec::new();
+    let mut unrecorded = Vec::new();
+    for id in ids {
+        let is_it = |halt: &&Value| halt.get("halt") == Some(&json!(id));
+        let found = listed.as_array().and_then(|halts| halts.iter().find(is_it));
+        let found = found.with_context(|| {
+            format!("the server knows no halt {id} that is in force: see `strongroom halt list`")
+        })?;
+        match found.get("unrecorded").filter(|signed| !signed.is_null()) {
+            Some(signed) => unrecorded.push(signed),
+            None => recorded.push(id),
+        }
+    }
+    if !recorded.is_empty() {
+        stdout.json(&config.propose(&json!({ "unfreeze": { "freezes": recorded } }))?)?;
+    }
+    if !unrecorded.is_empty() {
+        let subject = json!({ "lift_unrecorded_halts": { "halts": unrecorded } });
+        stdout.json(&config.propose(&subject)?)?;
+    }
+    Ok(())
+}

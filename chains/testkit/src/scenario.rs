@@ -17,6 +17,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::confirm_key,
+    commands::open_account,
     genesis::{
         allowlisted, genesis_command, governance_for, link, policy_for, quorum, simulated_signer,
         user,
@@ -121,7 +122,7 @@ fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestL
     for (ids, keys) in [(LTC, ltc), (ETH, eth)] {
         create_key(&mut ledger, ids, keys);
         let (account, asset) = (ids.account(), ids.asset());
-        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR });
+        ledger.run(open_account(account, CLIENT, asset));
         let (wallet, network, key) = (ids.wallet(), ids.network, ids.key());
         ledger.run(Command::CreateWallet {
             wallet,

@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::{abstentions, spends, withdrawal_intent},
-    commands::block,
+    commands::{block, open_account},
     ledger::active_policy,
     names::{ANN, BEN, INITIATOR, LOG, any_failure, key_of, label, public, sign},
 };
@@ -169,7 +169,7 @@ impl Steps for TestLedger {
     fn open_for_another_client(&mut self, n: u8) -> AccountId {
         let account = AccountId(Uuid::from_u128(0xc000 + u128::from(n)));
         let client = ClientId(Uuid::from_u128(0xd000 + u128::from(n)));
-        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), user: INITIATOR });
+        self.run(open_account(account, client, LTC.asset()));
         account
     }
 

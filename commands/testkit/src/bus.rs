@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     builders,
-    commands::txid,
+    commands::{open_account, txid},
     genesis::{genesis_command, governance_for},
     names::{ANN, BEN, CAT, DAN, INITIATOR, OLA},
 };
@@ -177,7 +177,7 @@ pub trait BusExt {
         let account = AccountId(Uuid::now_v7());
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        self.run(Command::OpenAccount { account, client, asset, user: INITIATOR }).await;
+        self.run(open_account(account, client, asset)).await;
         account
     }
 

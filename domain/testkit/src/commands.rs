@@ -7,8 +7,8 @@
 
 use crate::{builders, names::*};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Branch, Bytes, Command, DepositId, Digest, Intent, KeyId,
-    Network, SignerId, Txid, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, DepositId,
+    Digest, Intent, KeyId, Network, SignerId, Txid, WalletId,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{CeremonyPlan, Protocol, RoundPublished},
     reasons,
@@ -44,6 +44,11 @@ pub fn confirmation(key: KeyId, participant: SignerId) -> Command {
 /// Like [`confirmation`], for the given public key.
 pub fn confirmation_of(key: KeyId, participant: SignerId, public_key: Bytes) -> Command {
     builders::confirm_key(LOG, key, participant, public_key, Bytes(vec![7; 4]))
+}
+
+/// Opens a client account as [`INITIATOR`].
+pub fn open_account(account: AccountId, client: ClientId, asset: Asset) -> Command {
+    Command::OpenAccount { account, client, asset, user: INITIATOR }
 }
 
 /// The client's deposit address in [`LTC_WALLET`].

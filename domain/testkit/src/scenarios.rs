@@ -43,9 +43,7 @@ impl TestLedger {
         ledger.generate_key(frost_plan(), 0x90);
         ledger.generate_key(token_plan(), 0x91);
         for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
-            ledger
-                .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
-                .unwrap();
+            ledger.execute(open_account(account, CLIENT, asset)).unwrap();
         }
         for (wallet, network, key) in [
             (LTC_WALLET, Network::LITECOIN_REGTEST, FROST_KEY),
@@ -101,9 +99,7 @@ impl TestLedger {
         ledger.generate_key(token_plan(), 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
-        ledger
-            .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
-            .unwrap();
+        ledger.execute(open_account(account, CLIENT, asset)).unwrap();
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
         ledger

@@ -44,12 +44,7 @@ impl TestLedger {
         governance.policy.gas_station.insert(ETH.network(), gas_station(STATION));
         let mut ledger = Self::new(governance).create_wallets().fund();
         let account = STATION;
-        ledger.run(Command::OpenAccount {
-            account,
-            client: STATION_OWNER,
-            asset: ETH,
-            user: INITIATOR,
-        });
+        ledger.run(open_account(account, STATION_OWNER, ETH));
         ledger.generate_key(CeremonyPlan { key: STATION_KEY, ..token_plan() }, 0x9f);
         let wallet = STATION_WALLET;
         let network = ETH.network();

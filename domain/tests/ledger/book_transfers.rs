@@ -5,7 +5,7 @@
 //! `travel_rule.rs`, and approval by auto-approvers in `auto_approvers.rs`.
 
 use crate::{
-    commands::seen,
+    commands::{open_account, seen},
     genesis::*,
     golden::same_text,
     governance::{self, proposal_id},
@@ -44,9 +44,7 @@ const INITIAL_BALANCE: u128 = 1_800_000;
 /// from `group`.
 pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
-        ledger
-            .execute(Command::OpenAccount { account, client: BUYER, asset, user: INITIATOR })
-            .unwrap();
+        ledger.execute(open_account(account, BUYER, asset)).unwrap();
     }
     policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.book_transfers = quorum(2, group));
 }
@@ -129,7 +127,7 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
         } else {
             AccountId::derive(client, asset)
         };
-        ledger.write(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
+        ledger.write(open_account(account, client, asset)).unwrap();
         accounts.push(account);
     }
     accounts
@@ -316,9 +314,7 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
-    ledger
-        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, user: INITIATOR })
-        .unwrap();
+    ledger.execute(open_account(account, BUYER, LTC)).unwrap();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     ledger.approve(proposal, &[ANN]);
     let mut policy = active_policy(&ledger);

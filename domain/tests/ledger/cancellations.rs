@@ -143,9 +143,7 @@ fn change_inherits_the_restriction_of_a_cancellations_output() {
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
     let asset = LTC;
-    ledger
-        .execute(Command::OpenAccount { account: other, client, asset, user: INITIATOR })
-        .unwrap();
+    ledger.execute(open_account(other, client, asset)).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let to = address("rltc1qother");
     let derived = AddressDerived { address: to.clone(), path, account: Some(other) };

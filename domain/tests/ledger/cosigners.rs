@@ -54,7 +54,7 @@ fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let asset = LTC;
-    ledger.execute(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, asset)).unwrap();
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     let wallet = LTC_WALLET;

@@ -41,10 +41,7 @@ fn account_and_wallet_ids_cannot_be_reused() {
     let mut ledger = TestLedger::with_wallets();
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger.refused(
-        Command::OpenAccount { account, client, asset: LTC, user: INITIATOR },
-        ErrorCode::IdTaken,
-    );
+    ledger.refused(open_account(account, client, LTC), ErrorCode::IdTaken);
     let wallet = LTC_WALLET;
     let network = Network::LITECOIN_REGTEST;
     let key = FROST_KEY;
@@ -249,9 +246,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         policy.confirmations.insert(network, 1);
         change(policy);
     });
-    ledger
-        .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
-        .unwrap();
+    ledger.execute(open_account(account, CLIENT, asset)).unwrap();
     let utxos = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
     let locator = DepositSeen::token_locator(&utxos.locator, usdx);
     let token = DepositSeen { asset: usdx, amount: Amount::new(250), locator, ..utxos.clone() };

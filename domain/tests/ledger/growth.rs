@@ -31,7 +31,7 @@ const KINDS: [Kind; 8] = [
     ("an account", 250, |_, n| {
         let account = AccountId(id(1, n));
         let client = ClientId(id(10, n));
-        vec![Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }]
+        vec![open_account(account, client, LTC)]
     }),
     ("an address", 200, |_, n| {
         let next = address(&format!("rltc1qmore{n}"));
@@ -133,7 +133,7 @@ fn a_client_has_at_most_10_000_accounts() {
     let mut ledger = TestLedger::with_officers();
     let open = |n, client| {
         let account = AccountId(id(1, n));
-        Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }
+        open_account(account, client, LTC)
     };
     let mut last = 0;
     while ledger.state.account_holders[&CLIENT] < 10_000 {

@@ -6,7 +6,7 @@
 //! Witnesses cosign the log's checkpoints. They are the connected signers plus any outside
 //! witnesses, which check no domain rules.
 
-use crate::{genesis::*, ledger::TestLedger, names::*};
+use crate::{commands::open_account, genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, UserId,
     approval_key::ApprovalKey,
@@ -69,7 +69,7 @@ fn a_log_is_initialized_once_and_first() {
     );
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    let open = Command::OpenAccount { account, client, asset: LTC, user: INITIATOR };
+    let open = open_account(account, client, LTC);
     TestLedger::empty().refused(open, ErrorCode::GovernanceState);
 }
 

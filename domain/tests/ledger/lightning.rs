@@ -87,7 +87,7 @@ fn ledger_without_node_policy() -> TestLedger {
     let asset = BTC;
     let tier = Tier::Hot;
     for (account, client) in [(HOUSE, ClientId(Uuid::from_u128(0xb6))), (PAYER, CLIENT)] {
-        ledger.execute(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
+        ledger.execute(open_account(account, client, asset)).unwrap();
     }
     for (wallet, network, key) in [(VAULT, BTC.network(), FROST_KEY), (NODE, LIGHTNING, NODE_KEY)] {
         ledger

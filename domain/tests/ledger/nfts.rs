@@ -59,9 +59,7 @@ fn admit(ledger: &mut TestLedger, group: &str) {
 /// Opens the client's account for `asset`.
 fn open(ledger: &mut TestLedger, asset: Asset) {
     let account = AccountId::derive(CLIENT, asset);
-    ledger
-        .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
-        .unwrap();
+    ledger.execute(open_account(account, CLIENT, asset)).unwrap();
 }
 
 /// Builds the command that reports deposit `n`, of one unit of `asset`.
@@ -119,7 +117,7 @@ fn an_account_cannot_be_opened_for_a_whole_collection() {
     let mut ledger = ledger_with_collection();
     let account = AccountId::derive(CLIENT, collection());
     let asset = collection();
-    let open = Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR };
+    let open = open_account(account, CLIENT, asset);
     ledger.refused(open, ErrorCode::TokenUnknown);
 }
 

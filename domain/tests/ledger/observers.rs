@@ -748,7 +748,7 @@ fn observed_on_cardano() -> TestLedger {
     let asset = network.native_asset();
     let wallet = LTC_WALLET;
     for command in [
-        Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset, user: INITIATOR },
+        open_account(LTC_ACCOUNT, CLIENT, asset),
         Command::CreateWallet { wallet, network, key: FROST_KEY, tier: Tier::Hot, user: INITIATOR },
         derive(wallet, ltc_address(), Branch::Deposit, 0),
     ] {

@@ -11,7 +11,7 @@
 //!    (*hidden* totals).
 
 use crate::{
-    commands::block,
+    commands::{block, open_account},
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
@@ -147,7 +147,7 @@ fn an_epoch_counts_the_balances_at_its_opening() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, LTC)).unwrap();
     let mut copied = Claims::default();
     let mut last = None;
     for n in 9.. {

@@ -6,7 +6,7 @@
 //! part of the *origin* (the log's name in its checkpoints), so two histories never share an
 //! origin.
 
-use crate::{ledger::*, names::*};
+use crate::{commands::open_account, ledger::*, names::*};
 use strongroom_domain::{
     Command, Digest, ErrorCode, Position, UserId, approval_message,
     governance::{LogRolledBack, RollbackSignature},
@@ -38,7 +38,7 @@ fn a_rollback_changes_the_logs_origin() {
     }
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, LTC)).unwrap();
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, LTC)).unwrap();
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::TransferState);
 }

@@ -85,7 +85,7 @@ fn ready() -> TestLedger {
     ledger.execute(derive(NEW_ETH, to_eth(), Branch::Deposit, 0)).unwrap();
     ledger.execute(derive(OTHER_LTC, address("rltc1qother"), Branch::Change, 0)).unwrap();
     let client = ClientId(Uuid::from_u128(0xc31));
-    let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, user: INITIATOR };
+    let open = open_account(BYSTANDER, client, LTC);
     ledger.execute(open).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let at = address("rltc1qbystander");

@@ -100,7 +100,7 @@ fn ready() -> TestLedger {
     for (account, client) in
         [(ACCOUNTS[0], CLIENT), (ACCOUNTS[1], CLIENT), (STRANGER, ClientId(STRANGER.0))]
     {
-        ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+        ledger.run(open_account(account, client, asset));
     }
     ledger
 }

@@ -52,7 +52,7 @@ fn ledger_with_usdc() -> TestLedger {
 pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     let account = GAS;
     let client = INSTITUTION;
-    ledger.execute(Command::OpenAccount { account, client, asset: ETH, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, ETH)).unwrap();
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
@@ -138,7 +138,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
-    let another = Command::OpenAccount { account, client, asset: usdc(), user: INITIATOR };
+    let another = open_account(account, client, usdc());
     ledger.refused(another, ErrorCode::AccountState);
 }
 
@@ -148,10 +148,7 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let mut ledger = TestLedger::funded();
     let account = token_account();
     let client = INSTITUTION;
-    ledger.refused(
-        Command::OpenAccount { account, client, asset: ETH, user: INITIATOR },
-        ErrorCode::AccountState,
-    );
+    ledger.refused(open_account(account, client, ETH), ErrorCode::AccountState);
 }
 
 #[test]
@@ -199,7 +196,7 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     receive(&mut ledger, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
-    ledger.execute(Command::OpenAccount { account, client, asset: ETH, user: INITIATOR }).unwrap();
+    ledger.execute(open_account(account, client, ETH)).unwrap();
     let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
     for wrong in [account, token_account()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);

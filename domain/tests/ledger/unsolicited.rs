@@ -16,7 +16,7 @@ const THIRD_PARTY: Option<&[&str]> = Some(&["rltc1qduster"]);
 fn with_gas_station() -> TestLedger {
     let mut ledger = TestLedger::funded();
     let client = ClientId(Uuid::from_u128(0x5c));
-    ledger.run(Command::OpenAccount { account: GAS, client, asset: LTC, user: INITIATOR });
+    ledger.run(open_account(GAS, client, LTC));
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
         let gas_station = GasStation { account: GAS, max_fee, per_day: max_fee, node: None };

@@ -16,7 +16,9 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, Network, ProposalId, SignerId, Spends, TransferId, WalletId,
 };
-use strongroom_domain_testkit::{TestLedger, builders::withdrawal_intent, names::INITIATOR};
+use strongroom_domain_testkit::{
+    TestLedger, builders::withdrawal_intent, commands::open_account, names::INITIATOR,
+};
 use uuid::Uuid;
 
 use crate::LedgerExt as _;
@@ -89,7 +91,7 @@ impl TestWallet {
         });
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+        ledger.run(open_account(account, client, asset));
         let active = ledger.state.keys[&key].active().unwrap();
         let mut wallet = Self {
             network,

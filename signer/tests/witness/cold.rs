@@ -33,6 +33,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::{confirm_key, withdrawal_intent},
+    commands::open_account,
     genesis::{allowlisted, policy_for},
     names::{ANN, BEN, INITIATOR, LOG, LTC, label, signer},
 };
@@ -125,7 +126,7 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
     ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Cold, user: INITIATOR });
     let client = ClientId(Uuid::now_v7());
     let asset = NETWORK.native_asset();
-    ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+    ledger.run(open_account(account, client, asset));
     for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
         let address = key_address(&active, NETWORK, path).unwrap();
         ledger.run(Command::DeriveAddress {

@@ -10,6 +10,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::rollback_certificate,
     checkpoints::externally_cosigned,
+    commands::open_account,
     names::{ANN, BEN, INITIATOR, LOG, clock, label},
 };
 use uuid::Uuid;
@@ -65,7 +66,7 @@ impl Steps for TestLedger {
             let account = AccountId(Uuid::now_v7());
             let client = ClientId(Uuid::now_v7());
             let asset = Network::BITCOIN.native_asset();
-            self.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+            self.run(open_account(account, client, asset));
         }
     }
 

@@ -11,7 +11,7 @@ use strongroom_domain::{
     proposal::{BookTransfer, Subject},
     proposal_context,
 };
-use strongroom_domain_testkit::names::label;
+use strongroom_domain_testkit::{commands::open_account, names::label};
 
 use crate::{
     contracts::admitted,
@@ -180,7 +180,7 @@ impl Heist {
         for _ in 0..self.pick([0, 0, 12])? {
             let account = AccountId(self.new_id());
             let client = client_of(account);
-            self.write(None, Command::OpenAccount { account, client, asset, user: INITIATOR });
+            self.write(None, open_account(account, client, asset));
             to.push((account, 1));
         }
         let external_id = label(&format!("interest-{}", self.random.r#gen::<u32>()));

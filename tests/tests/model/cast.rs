@@ -13,7 +13,7 @@ use strongroom_domain::{
     Network, ProposalId, State, Timestamp, UserId, WalletId, proposal_context,
 };
 use strongroom_domain_testkit::builders::{self, placeholder_proof, withdrawal_intent};
-use strongroom_domain_testkit::commands::{confirmation, round_one};
+use strongroom_domain_testkit::commands::{confirmation, open_account, round_one};
 use strongroom_domain_testkit::genesis::{
     allowlisted, genesis_command, governance_for, policy_for, rule, simulated_signer,
 };
@@ -167,7 +167,7 @@ fn funding() -> Vec<Command> {
             tier: Tier::Hot,
             user: INITIATOR,
         },
-        Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, user: INITIATOR },
+        open_account(ACCOUNT, CLIENT, asset),
         Command::DeriveAddress { wallet: WALLET, derived },
     ];
     for utxo in 0..UTXOS {

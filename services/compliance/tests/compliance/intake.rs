@@ -31,7 +31,7 @@ use strongroom_compliance::{
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
-    AccountId, ClientId, Command, Digest, SubjectId, Timestamp, UserId,
+    AccountId, ClientId, Digest, SubjectId, Timestamp, UserId,
     clients::ClientStatus,
     governance::Role,
     policy::ClientRules,
@@ -39,7 +39,10 @@ use strongroom_domain::{
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
 };
-use strongroom_domain_testkit::names::{CLIENT, INITIATOR, key_of, label, sign};
+use strongroom_domain_testkit::{
+    commands::open_account,
+    names::{CLIENT, key_of, label, sign},
+};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, StoreOptions};
@@ -183,12 +186,7 @@ impl IntakeServer {
     /// Opens an account for [`NEW_CLIENT`], and doesn't wait until the compliance server knows it.
     async fn open_client(&self) {
         let account = AccountId(Uuid::from_u128(0xd5));
-        let open = Command::OpenAccount {
-            account,
-            client: NEW_CLIENT,
-            asset: ETH.network.native_asset(),
-            user: INITIATOR,
-        };
+        let open = open_account(account, NEW_CLIENT, ETH.network.native_asset());
         self.vasp.ledger.lock().await.run(open);
     }
 

@@ -6,8 +6,8 @@
 
 use super::{CONFIRMATIONS, PAID_WEI, WatchedAddress, policy};
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::{AccountId, Amount, Asset, Command, Network, State, deposit::Deposit};
-use strongroom_domain_testkit::names::INITIATOR;
+use strongroom_domain::{AccountId, Amount, Asset, Network, State, deposit::Deposit};
+use strongroom_domain_testkit::commands::open_account;
 use strongroom_sandbox::regtest::{APES, Anvil, COIN, Mode, SILENT_COIN, SWORDS};
 
 /// The client's balance of the token, and the wallet's.
@@ -30,7 +30,7 @@ fn account(watched: &WatchedAddress, state: &State) -> AccountId {
 async fn open_account_in(watched: &WatchedAddress, asset: Asset) -> AccountId {
     let client = watched.read(|state| state.accounts[&watched.account].active().unwrap().client);
     let account = AccountId::derive(client, asset);
-    watched.bus.run(Command::OpenAccount { account, client, asset, user: INITIATOR }).await;
+    watched.bus.run(open_account(account, client, asset)).await;
     account
 }
 

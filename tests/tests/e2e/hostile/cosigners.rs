@@ -22,7 +22,7 @@ use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Spends, WalletId, approval_message,
 };
-use strongroom_domain_testkit::{TestLedger, names::INITIATOR};
+use strongroom_domain_testkit::{TestLedger, commands::open_account, names::INITIATOR};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{CHANGE, COIN, DEPOSIT, FEE, TransferRequest},
@@ -180,7 +180,7 @@ impl Cluster {
         });
         let client = ClientId(Uuid::now_v7());
         let asset = NETWORK.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+        ledger.run(open_account(account, client, asset));
         let active = ledger.state.keys[&key].active().unwrap().clone();
         for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
             let address = key_address(&active, NETWORK, path).unwrap();

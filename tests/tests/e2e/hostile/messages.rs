@@ -12,6 +12,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
+    commands::open_account,
     genesis::{quorum, rule},
     names::{BEN, CAT, INITIATOR, clock, evidence, key_of, label, public},
 };
@@ -136,7 +137,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let accounts = [(); 10].map(|()| AccountId(Uuid::now_v7()));
     for account in accounts {
         let (client, asset) = (ClientId(Uuid::now_v7()), NETWORK.native_asset());
-        cluster.ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
+        cluster.ledger.run(open_account(account, client, asset));
     }
     let attacker = accounts[0];
     let share = |account| (account, Amount::new(if account == attacker { COIN - 9 } else { 1 }));

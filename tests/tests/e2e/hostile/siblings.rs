@@ -9,6 +9,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
+    commands::open_account,
     genesis::{allowlisted, rule},
     names::{INITIATOR, clock},
 };
@@ -26,14 +27,9 @@ use super::governed::{agree, change_policy, enlarge_board, propose};
 const HOME: Network = Network::ETHEREUM_DEV;
 const OTHER: Network = Network::POLYGON;
 
-fn open_account(ledger: &mut TestLedger, client: ClientId) -> AccountId {
+fn open_sibling_account(ledger: &mut TestLedger, client: ClientId) -> AccountId {
     let account = AccountId(Uuid::now_v7());
-    ledger.run(Command::OpenAccount {
-        account,
-        client,
-        asset: OTHER.native_asset(),
-        user: INITIATOR,
-    });
+    ledger.run(open_account(account, client, OTHER.native_asset()));
     account
 }
 
@@ -52,7 +48,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     });
     agree(ledger, ExtendWallet { wallet: original.id, network: OTHER }.into());
     let client = ledger.state.accounts[&original.account].active().unwrap().client;
-    let account = open_account(ledger, client);
+    let account = open_sibling_account(ledger, client);
     let sibling =
         TestWallet { network: OTHER, id: original.id.sibling(OTHER), account, ..original.clone() };
     (cluster, original, sibling)
@@ -90,7 +86,7 @@ fn signers_stop_at_a_false_sibling_or_mirrored_address() {
         ledger.force_event(command, Stream::Wallet(sibling.id), WalletEvent::from(derived));
     };
     cluster.rejects("sibling-address-for-another-client", |ledger| {
-        let account = Some(open_account(ledger, ClientId(Uuid::now_v7())));
+        let account = Some(open_sibling_account(ledger, ClientId(Uuid::now_v7())));
         force_mirror(ledger, AddressDerived { account, ..omnibus(&sibling) });
     });
     cluster.rejects("sibling-address-of-a-stranger", |ledger| {

@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, DepositId, Event, Network, State, Stream, Timestamp,
     UserId, WalletId,
-    account::{self, AccountEvent, Cause, JournalEntry, LedgerAccount, Posted, Purpose},
+    account::{
+        self, AccountEvent, AccountKind, Cause, JournalEntry, LedgerAccount, Posted, Purpose,
+    },
     reserves::{self, Aborted, Claims, ReservesEvent},
 };
 use uuid::Uuid;
@@ -35,7 +37,7 @@ fn state(accounts: u32) -> State {
         let mut put = |event: AccountEvent| {
             state.apply(Stream::Account(account), &Event::from(event), Timestamp::EPOCH).unwrap();
         };
-        put(account::Opened { client: ClientId(id), asset: LTC }.into());
+        put(account::Opened { client: ClientId(id), asset: LTC, kind: AccountKind::Client }.into());
         let debit = LedgerAccount::Custody(WalletId(Uuid::nil()));
         let credit = LedgerAccount::Client(account);
         let entries = vec![JournalEntry { debit, credit, amount, purpose: Purpose::Deposit }];

@@ -11,7 +11,7 @@
 use crate::{
     AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Reason, SignerId, Timestamp, TransferId, UserId, WalletId,
-    account::NameRequested,
+    account::{AccountKind, NameRequested},
     approval_key::VoteEvidence,
     approval_message::Vote,
     attestation::Attestation,
@@ -160,8 +160,14 @@ pub enum Command {
     QuarantineSigner { signer: SignerId, quarantined: signer::Quarantined },
 
     // Accounts and wallets.
-    /// Opens a client's account for one asset.
-    OpenAccount { account: AccountId, client: ClientId, asset: Asset, user: UserId },
+    /// Opens a client account or a house account for one asset.
+    OpenAccount {
+        account: AccountId,
+        client: ClientId,
+        asset: Asset,
+        kind: AccountKind,
+        user: UserId,
+    },
     /// Records that a regulator or an auditor requested the name of an account's client.
     RequestName { account: AccountId, requested: NameRequested },
     /// Creates a wallet on one network.

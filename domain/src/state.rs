@@ -12,7 +12,7 @@ use crate::{
     Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network, PaymentRequest, ProposalId,
     RecordedEntry, RecordedEvent, Refusal, ScreeningId, SignerId, Stream, Timestamp, Tokens,
     TransferId, UserId, WalletId,
-    account::{Account, AccountEvent, AccountTotals, ActiveAccount},
+    account::{Account, AccountEvent, AccountKind, AccountTotals, ActiveAccount},
     attestation::AttestedFact,
     call::Allowance,
     clients::Clients,
@@ -74,13 +74,16 @@ pub struct State {
     /// The ledger accounts, each with one client's balance of one asset.
     #[serde(deserialize_with = "packed")]
     pub accounts: BTreeMap<AccountId, Account>,
-    /// The totals of all accounts, by asset. NFTs count toward their collection.
+    /// The totals of all accounts, including house accounts, by asset. NFTs count toward their
+    /// collection.
     pub claimed: BTreeMap<Asset, AccountTotals>,
     /// An index of the accounts that have an overdraft.
     pub overdrawn_accounts: BTreeSet<AccountId>,
     /// The number of accounts of each client.
     #[serde(deserialize_with = "packed")]
     pub account_holders: BTreeMap<ClientId, u32>,
+    /// The client IDs that own house accounts.
+    pub house_clients: BTreeSet<ClientId>,
     /// An index of the accounts that hold NFTs, by client.
     pub item_accounts: BTreeSet<(ClientId, AccountId)>,
     /// The wallets, with their addresses and on-chain funds.
@@ -408,6 +411,14 @@ impl State {
         self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
     }
 
+    /// Returns the kind of all the client's accounts, or `None` if it has no account yet.
+    pub fn account_kind(&self, client: ClientId) -> Option<AccountKind> {
+        if self.house_clients.contains(&client) {
+            return Some(AccountKind::House);
+        }
+        self.account_holders.contains_key(&client).then_some(AccountKind::Client)
+    }
+
     /// Returns the NFTs for which a client has an account.
     pub fn items_of(&self, client: ClientId) -> impl Iterator<Item = Asset> {
         let ids = (client, AccountId(Uuid::nil()))..=(client, AccountId(Uuid::max()));
@@ -466,6 +477,9 @@ impl State {
         if is_new {
             let accounts = self.account_holders.entry(active_account.client).or_default();
             *accounts = accounts.saturating_add(1);
+            if active_account.kind == AccountKind::House {
+                self.house_clients.insert(active_account.client);
+            }
             if active_account.asset.item().is_some() {
                 self.item_accounts.insert((active_account.client, id));
             }

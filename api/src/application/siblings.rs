@@ -7,7 +7,7 @@ use strongroom_chains::parse_address;
 use strongroom_domain::{
     AccountId, Address, AddressPath, ClientId, Command, ErrorCode, Network, Refusal, State,
     WalletId,
-    account::ActiveAccount,
+    account::{AccountKind, ActiveAccount},
     governance::Role,
     reasons,
     wallet::{ActiveWallet, AddressDerived},
@@ -120,7 +120,9 @@ impl Application {
             return Ok(account);
         }
         let account = AccountId(Uuid::now_v7());
-        let open = Command::OpenAccount { account, client, asset, user: caller.user };
+        let kind =
+            self.bus().read(|state| state.account_kind(client)).unwrap_or(AccountKind::Client);
+        let open = Command::OpenAccount { account, client, asset, kind, user: caller.user };
         self.execute(caller, idempotency.part("account"), open, Value::Null).await?;
         Ok(account)
     }

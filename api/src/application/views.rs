@@ -97,6 +97,8 @@ responses! {
         client: String,
         /// What the account holds: a network and a currency on it.
         asset: String,
+        /// `client`, or `house` for the institution's own funds.
+        kind: String,
     }
     /// The label that was given.
     LabelChanged {

@@ -8,7 +8,7 @@ use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
     ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Priority, Refusal,
     Timestamp, TransferId, WalletId,
-    account::NameRequested,
+    account::{AccountKind, NameRequested},
     check_label,
     governance::Role,
     labels::LabelTarget,
@@ -35,8 +35,9 @@ pub(super) fn operations() -> Vec<Operation> {
     vec![
         post("open_account", "/api/v1/accounts", Application::open_account)
             .says(
-                "Opens an account for a client.",
-                "An account says what the institution owes a client in one asset.",
+                "Opens a client account or a house account.",
+                "A client account is what the institution owes a client in one asset. A house \
+                 account holds the institution's own funds, which are not liabilities.",
             )
             .roles(&[Role::Initiator])
             .for_one_client()
@@ -96,6 +97,10 @@ struct OpenAccount {
     /// What the account holds: a network and a currency on it.
     #[schema(value_type = String, example = "litecoin-regtest/ltc")]
     asset: Asset,
+    /// `client` (the default), or `house` for the institution's own funds. It can never be changed, and must be the
+    /// same for all accounts of a client.
+    #[schema(value_type = Option<String>, example = "client")]
+    kind: Option<AccountKind>,
     /// What users call the account, in 1 to 200 characters.
     #[schema(value_type = Option<String>)]
     label: Option<Label>,
@@ -130,8 +135,10 @@ impl Application {
         } else {
             AccountId::derive(client, asset)
         };
-        let command = Command::OpenAccount { account, client, asset, user: caller.user };
-        let response = json!({ "account": account, "client": client, "asset": asset });
+        let kind = request.kind.unwrap_or(AccountKind::Client);
+        let command = Command::OpenAccount { account, client, asset, kind, user: caller.user };
+        let response =
+            json!({ "account": account, "client": client, "asset": asset, "kind": kind });
         let opened: views::AccountOpened =
             self.respond(&caller, idempotency.clone(), command, response).await?;
         // If the server stops before it has given the labels, the same request gives them when it is repeated.

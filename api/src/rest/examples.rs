@@ -15,6 +15,7 @@ use crate::application::columns;
 /// schema or operation comes first. `response` is a response that isn't JSON. Texts are written as
 /// they are, everything else as JSON.
 static EXAMPLES: &[(&str, &str)] = &[
+    ("AccountOpened.kind", "client"),
     ("AccountStatement.closing", "50000000"),
     ("AccountStatement.from", "2026-01-01"),
     ("AccountStatement.opening", "0"),

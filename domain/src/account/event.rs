@@ -4,6 +4,7 @@
 //! balance. A *hold* reserves the most that a transfer can cost until the transfer is paid or ends
 //! unpaid. A *book transfer* moves funds between accounts without an on-chain transaction.
 
+use super::AccountKind;
 use crate::{
     AccountId, Address, Amount, Asset, ClientId, DepositId, ProposalId, TransferId, UserId,
     WalletId, event::events, policy::Label,
@@ -19,6 +20,8 @@ events! {
         pub client: ClientId,
         /// The account's only asset.
         pub asset: Asset,
+        /// Whose funds the account holds. Always stored, so that this event's receipt proves it.
+        pub kind: AccountKind,
     }
 
     /// The account contains a deposit that compliance is holding from its client, and can pay only
@@ -130,7 +133,7 @@ pub struct JournalEntry {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LedgerAccount {
-    /// What we owe a client (a liability).
+    /// What we owe a client (a liability), or the balance of a house account (equity).
     Client(AccountId),
     /// What a wallet holds on chain (an asset).
     Custody(WalletId),

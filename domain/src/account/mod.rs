@@ -1,4 +1,5 @@
-//! The account aggregate: what the institution owes one client in one asset.
+//! The account aggregate: what the institution owes one client in one asset. A *house account*
+//! holds the institution's own funds instead ([`AccountKind`]).
 //!
 //! Each transfer first reserves its amount and max fee with a *hold*, so that no funds are
 //! committed twice. The *available* balance is the total minus all holds and whatever a token's
@@ -9,8 +10,10 @@
 //! book transfers (off-chain movements between accounts).
 
 mod event;
+mod kind;
 
 pub use event::*;
+pub use kind::AccountKind;
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode,
@@ -34,6 +37,8 @@ pub struct ActiveAccount {
     pub client: ClientId,
     /// The account's only asset.
     pub asset: Asset,
+    /// Whether the funds are a client's or the institution's own. No event changes it.
+    pub kind: AccountKind,
     /// What we owe the client, including funds on hold: credits minus debits.
     pub total: Amount,
     /// `None` when there are no restrictions. Storing them inline would take a third more memory
@@ -85,7 +90,7 @@ impl Deref for ActiveAccount {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Opens the account with a zero balance.
-    Open { client: ClientId, asset: Asset },
+    Open { client: ClientId, asset: Asset, kind: AccountKind },
     /// Restricts the account to paying a single address.
     Restrict(Restricted),
     /// Credits a confirmed deposit. Repays any overdraft first.
@@ -438,8 +443,8 @@ impl Aggregate for Account {
 
     fn decide(&self, command: Command) -> Result<Vec<AccountEvent>, Refusal> {
         match command {
-            Command::Open { client, asset } if self.0.is_none() => {
-                Ok(vec![Opened { client, asset }.into()])
+            Command::Open { client, asset, kind } if self.0.is_none() => {
+                Ok(vec![Opened { client, asset, kind }.into()])
             }
             Command::Open { .. } => ErrorCode::IdTaken.refuse(reasons::account_already_exists()),
             Command::Restrict(restricted) => {
@@ -504,9 +509,9 @@ impl Aggregate for Account {
     fn evolve(&mut self, event: &AccountEvent, _time: Timestamp) -> Result<(), Corrupt> {
         let corrupt = |state| Corrupt { aggregate: Self::KIND, state, event: event.kind() };
         match (&mut self.0, event) {
-            (None, &AccountEvent::Opened(Opened { client, asset })) => {
-                self.0 =
-                    Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
+            (None, &AccountEvent::Opened(Opened { client, asset, kind })) => {
+                let total = Amount::ZERO;
+                self.0 = Some(ActiveAccount { client, asset, kind, total, restrictions: None });
             }
             (None, _) => return Err(corrupt("unknown")),
             (Some(account), _) => account.evolve(event).map_err(|_| corrupt("open"))?,

@@ -21,7 +21,7 @@ fn transfer(n: u128) -> TransferId {
 }
 
 fn opened() -> AccountEvent {
-    Opened { client: ClientId(Uuid::from_u128(4)), asset: LTC }.into()
+    Opened { client: ClientId(Uuid::from_u128(4)), asset: LTC, kind: AccountKind::Client }.into()
 }
 
 fn posted(entries: &[(LedgerAccount, LedgerAccount, u128, Purpose)]) -> AccountEvent {
@@ -81,7 +81,11 @@ fn reverse(units: u128) -> Command {
 
 #[test]
 fn an_account_opens_once() {
-    let open = || Command::Open { client: ClientId(Uuid::from_u128(4)), asset: LTC };
+    let open = || Command::Open {
+        client: ClientId(Uuid::from_u128(4)),
+        asset: LTC,
+        kind: AccountKind::Client,
+    };
     given::<Account>([]).when(open()).then([opened()]);
     given::<Account>([opened()]).when(open()).then_refused(ErrorCode::IdTaken);
 }

@@ -3,11 +3,14 @@
 //! An account is what we owe one client in one asset. An account in a native asset has a random ID.
 //! An account in a token has an ID derived from the client and the asset, so that a token deposit
 //! can find or open it.
+//!
+//! All accounts of a client ID have the same [`AccountKind`]. Otherwise a client could verify one
+//! balance in a proof of reserves while another is hidden in a house account.
 
 use super::DecisionResult;
 use crate::{
     AccountId, Asset, ClientId, ErrorCode, Intent, Refusal, State, UserId,
-    account::{self, NameRequested},
+    account::{self, AccountKind, NameRequested},
     governance::Role,
     reasons,
 };
@@ -21,14 +24,31 @@ pub(super) fn open_account(
     id: AccountId,
     client: ClientId,
     asset: Asset,
+    kind: AccountKind,
     initiator: UserId,
 ) -> DecisionResult {
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
-    open(state, id, client, asset)
+    if let Some(existing) = state.account_kind(client).filter(|existing| *existing != kind) {
+        let reason = reasons::account_kind_mismatch(client, existing.name(), kind.name());
+        return ErrorCode::AccountState.refuse(reason);
+    }
+    open_as(state, id, client, asset, kind)
 }
 
-/// Opens an account without checking any role. Deposits use this to open accounts in tokens.
+/// Opens another account of the client's kind, without checking any role. Deposits use this to open
+/// accounts in tokens.
 pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> DecisionResult {
+    let kind = state.account_kind(client).unwrap_or(AccountKind::Client);
+    open_as(state, id, client, asset, kind)
+}
+
+fn open_as(
+    state: &State,
+    id: AccountId,
+    client: ClientId,
+    asset: Asset,
+    kind: AccountKind,
+) -> DecisionResult {
     if !asset.is_native() {
         check_admitted(state, asset)?;
         let expected_id = AccountId::derive(client, asset);
@@ -48,7 +68,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
     {
         return ErrorCode::CountLimit.refuse(reasons::account_limit_reached(client, MAX_ACCOUNTS));
     }
-    state.decide_account(id, account::Command::Open { client, asset })
+    state.decide_account(id, account::Command::Open { client, asset, kind })
 }
 
 /// Checks that funds held from a client go only to the address that compliance officers approved.

@@ -179,8 +179,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
-        C::OpenAccount { account, client, asset, user } => {
-            accounts::open_account(state, account, client, asset, user)
+        C::OpenAccount { account, client, asset, kind, user } => {
+            accounts::open_account(state, account, client, asset, kind, user)
         }
         C::RequestName { account, requested } => accounts::request_name(state, account, requested),
         C::ChangeLabel { labeled, label, user } => labels::change(state, labeled, label, user),

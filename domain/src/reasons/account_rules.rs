@@ -10,6 +10,9 @@ crate::define_reasons! {
         next "Use a random UUID";
     account_limit_reached(client: ClientId, limit: u32) =
         "client {client} has reached the limit of {limit} accounts";
+    account_kind_mismatch(client: ClientId, existing: &str, requested: &str) =
+        "client {client} has {existing} accounts, so it can't also have a {requested} account",
+        next "Open a {existing} account, or use another client ID";
     account_destination_restricted(account: AccountId, address: &Address) =
         "the funds in account {account} are held, and can be sent only to {address}";
     nft_item_required(asset: Asset) =

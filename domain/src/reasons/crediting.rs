@@ -62,6 +62,10 @@ crate::define_reasons! {
     held_deposit_asset_changed() =
         "the deposit was held, and reappeared in a different asset after a reorg",
         next "Check the chain node";
+    held_deposit_kind_changed() =
+        "the deposit was held, and reappeared after a reorg for an account of the other kind \
+         (client or house)",
+        next "Check the chain node";
     held_account_inconsistent(account: AccountId) =
         "account {account} for the held deposit can't be updated";
 }

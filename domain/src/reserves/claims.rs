@@ -4,9 +4,9 @@
 //! reserves). Each asset's claims form a Merkle sum tree: every client can verify that their own
 //! claim is included, and the root commits to the total.
 
-use crate::{AccountId, Amount, Asset, ClientId, State, Tokens};
+use crate::{AccountId, Amount, Asset, ClientId, State, Tokens, account::AccountKind};
 use serde::{Deserialize, Serialize};
-use std::{ops::Bound, sync::Arc};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 use strongroom_eventlog::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
 use uuid::Uuid;
 
@@ -14,8 +14,9 @@ use uuid::Uuid;
 /// claims.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Claims {
-    /// One claim per account.
+    /// One claim per client account.
     by_account: Arc<Vec<(Asset, ClientId, Amount)>>,
+    house_clients: BTreeSet<ClientId>,
     tokens: Tokens,
 }
 
@@ -85,10 +86,22 @@ impl Claims {
         for (id, account) in state.accounts.range((after, Bound::Unbounded)).take(limit) {
             last_copied = Some(*id);
             let Ok(active_account) = account.active() else { continue };
-            let owed = epoch.changed.get(id).copied().unwrap_or(Some(active_account.total));
-            claims.extend(owed.map(|owed| (active_account.asset, active_account.client, owed)));
+            let opening = epoch.changed.get(id).copied().unwrap_or(Some(active_account.total));
+            let Some(balance) = opening else { continue };
+            let client = active_account.client;
+            match active_account.kind {
+                AccountKind::Client => claims.push((active_account.asset, client, balance)),
+                AccountKind::House => {
+                    self.house_clients.insert(client);
+                }
+            }
         }
         last_copied
+    }
+
+    /// Returns the client IDs that owned house accounts at the opening, and so have no claim.
+    pub const fn house_clients(&self) -> &BTreeSet<ClientId> {
+        &self.house_clients
     }
 
     /// Builds the tree of each asset that has liabilities, and passes it to `use_tree`.

@@ -132,8 +132,10 @@ pub struct OnChain {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Total {
-    /// The total owed to clients.
+    /// The total owed to clients. Zero if only house accounts have the asset, which then has no tree.
     pub owed: Amount,
+    /// The institution's own funds: the total of the house accounts. Not a part of `owed`.
+    pub house: Amount,
     /// The reserves in wallets whose keys have signed. Never more than the log records.
     pub held: Amount,
     /// The reserves in wallets whose keys have not signed, so that control of them is unproven.

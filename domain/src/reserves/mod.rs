@@ -10,6 +10,9 @@
 //! 3. Each wallet's key signs, to prove control of its funds.
 //! 4. A user seals the epoch, which fixes its totals.
 //!
+//! House accounts are not liabilities. Their totals are reported separately, and all funds in a
+//! wallet count as reserves, so reserves can exceed liabilities.
+//!
 //! Transfers continue meanwhile, so the epoch records the opening balance of each account that
 //! changes.
 
@@ -24,7 +27,7 @@ pub use history::EpochClaims;
 use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
     Position, ProposalId, Reason, Refusal, Timestamp, Tokens, UserId, WalletId,
-    account::ActiveAccount,
+    account::{AccountKind, ActiveAccount},
     aggregate::EventMismatch,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
@@ -51,6 +54,8 @@ pub struct Reserves {
     /// The current total liabilities per asset, omitting zeros. Maintained incrementally, so that
     /// opening an epoch doesn't block transfers while it sums a million accounts.
     owed: BTreeMap<Asset, Sum>,
+    /// Likewise, the current total of the house accounts.
+    house: BTreeMap<Asset, Sum>,
     open: Option<Epoch>,
 }
 
@@ -63,6 +68,8 @@ pub struct Epoch {
     pub position: Position,
     /// The total liabilities per asset at the opening, omitting zeros.
     pub owed: AssetAmounts,
+    /// The total of the house accounts per asset at the opening, omitting zeros.
+    pub house: AssetAmounts,
     /// The tokens that the policy admitted when the epoch was opened.
     pub tokens: Tokens,
     /// The opening balance of each account that has changed since, or `None` for an account that
@@ -146,6 +153,10 @@ fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::ReservesState.refuse(reason)
 }
 
+fn amounts(sums: &BTreeMap<Asset, Sum>) -> AssetAmounts {
+    sums.iter().map(|(asset, sum)| (*asset, sum.amount())).collect()
+}
+
 impl Reserves {
     /// Returns the open epoch, if there is one.
     pub const fn open(&self) -> Option<&Epoch> {
@@ -190,11 +201,16 @@ impl Reserves {
     /// Returns the current total liabilities per asset, omitting zeros and saturating at
     /// [`Amount::MAX`].
     pub fn owed(&self) -> AssetAmounts {
-        self.owed.iter().map(|(asset, sum)| (*asset, sum.amount())).collect()
+        amounts(&self.owed)
     }
 
-    /// Updates the liabilities after an event on an account. `before` is its previous balance, or
-    /// `None` if it is new.
+    /// Like [`Self::owed`], for the institution's own funds in house accounts.
+    pub fn house(&self) -> AssetAmounts {
+        amounts(&self.house)
+    }
+
+    /// Updates the liabilities or the house total after an event on an account. `before` is its
+    /// previous balance, or `None` if it is new.
     pub(crate) fn record_claim(
         &mut self,
         account: AccountId,
@@ -204,10 +220,14 @@ impl Reserves {
         if before == Some(active_account.total) {
             return;
         }
-        let sum = self.owed.entry(active_account.asset).or_default();
+        let sums = match active_account.kind {
+            AccountKind::Client => &mut self.owed,
+            AccountKind::House => &mut self.house,
+        };
+        let sum = sums.entry(active_account.asset).or_default();
         sum.replace(before.unwrap_or_default(), active_account.total);
         if *sum == Sum::default() {
-            self.owed.remove(&active_account.asset);
+            sums.remove(&active_account.asset);
         }
         if let Some(epoch) = self.open.as_mut().filter(|epoch| epoch.trees.is_empty()) {
             epoch.changed.entry(account).or_insert(before);
@@ -223,9 +243,11 @@ impl Reserves {
         tokens: Tokens,
     ) {
         let owed = self.owed();
+        let house = self.house();
         let Some(epoch) = &mut self.open else { return };
         epoch.position = position;
         epoch.owed = owed;
+        epoch.house = house;
         epoch.tokens = tokens;
         let reserves =
             wallets.iter().filter_map(|(id, wallet)| Some((*id, Reserve::from_wallet(wallet)?)));
@@ -335,6 +357,9 @@ impl Epoch {
             .iter()
             .map(|(asset, owed)| (*asset, Total { owed: *owed, ..Total::default() }));
         let mut totals: BTreeMap<Asset, Total> = owed.collect();
+        for (asset, house) in &self.house {
+            totals.entry(*asset).or_default().house = *house;
+        }
         for reserve in self.wallets.values() {
             for held in &reserve.assets {
                 let total = totals.entry(held.asset).or_default();

@@ -9,6 +9,7 @@ use crate::{builders, names::*};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, DepositId,
     Digest, Intent, KeyId, Network, SignerId, Txid, WalletId,
+    account::AccountKind,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{CeremonyPlan, Protocol, RoundPublished},
     reasons,
@@ -48,7 +49,12 @@ pub fn confirmation_of(key: KeyId, participant: SignerId, public_key: Bytes) -> 
 
 /// Opens a client account as [`INITIATOR`].
 pub fn open_account(account: AccountId, client: ClientId, asset: Asset) -> Command {
-    Command::OpenAccount { account, client, asset, user: INITIATOR }
+    Command::OpenAccount { account, client, asset, kind: AccountKind::Client, user: INITIATOR }
+}
+
+/// Opens a house account as [`INITIATOR`].
+pub fn open_house_account(account: AccountId, client: ClientId, asset: Asset) -> Command {
+    Command::OpenAccount { account, client, asset, kind: AccountKind::House, user: INITIATOR }
 }
 
 /// The client's deposit address in [`LTC_WALLET`].

@@ -5,7 +5,7 @@ use crate::TestLedger;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, AssetAmounts, Event, Stream,
-    account::{AccountEvent, LedgerAccount},
+    account::{AccountEvent, AccountKind, LedgerAccount},
     proposal::{Opened, Subject},
     wallet::{ActiveWallet, ChainAccount, Funds, Reservation, WalletEvent},
 };
@@ -33,15 +33,23 @@ impl TestLedger {
         self.balances.get(&account).copied().unwrap_or_default()
     }
 
+    /// Sums the accounts of one kind by asset, omitting zeros.
+    fn sum_accounts(&self, kind: AccountKind) -> AssetAmounts {
+        let mut sums = AssetAmounts::new();
+        let accounts = self.state.accounts.values().map(|account| account.active().unwrap());
+        for account in accounts.filter(|account| account.kind == kind && !account.total.is_zero()) {
+            let sum = sums.entry(account.asset).or_default();
+            *sum = sum.saturating_add(account.total);
+        }
+        sums
+    }
+
     /// Recomputes the state's totals and indexes from its aggregates, and checks that they match.
     /// Also checks wallet reservations and maker-checker.
     pub(crate) fn check_totals(&self) {
-        let mut owed = AssetAmounts::new();
         let mut holders = BTreeMap::<_, u32>::new();
         for (id, account) in &self.state.accounts {
             let active_account = account.active().unwrap();
-            let sum = owed.entry(active_account.asset).or_default();
-            *sum = sum.checked_add(active_account.total).unwrap_or(Amount::new(u128::MAX));
             let held: u128 = active_account.holds.values().map(|hold| hold.units()).sum();
             assert_eq!(
                 active_account.locked(),
@@ -58,6 +66,7 @@ impl TestLedger {
             let overdraft = i128::try_from(active_account.overdraft.units()).unwrap();
             assert_eq!(self.debit_balance(LedgerAccount::Overdraft(*id)), overdraft);
             let client = active_account.client;
+            assert_eq!(self.state.account_kind(client), Some(active_account.kind), "one kind");
             let item = active_account.asset.item();
             *holders.entry(client).or_default() += 1;
             let is_listed = self.state.item_accounts.contains(&(client, *id));
@@ -81,8 +90,9 @@ impl TestLedger {
             );
         }
         assert_eq!(self.state.open_proposals, open, "the index of open proposals");
-        owed.retain(|_, sum| !sum.is_zero());
-        assert_eq!(self.state.reserves.owed(), owed, "liabilities equal client balances");
+        let reserves = &self.state.reserves;
+        assert_eq!(reserves.owed(), self.sum_accounts(AccountKind::Client), "the liabilities");
+        assert_eq!(reserves.house(), self.sum_accounts(AccountKind::House), "the own funds");
         for wallet in self.state.wallets.values() {
             check_reserved_once(wallet.active().unwrap());
         }

@@ -54,6 +54,10 @@ pub const FROST_KEY: KeyId = KeyId(Uuid::from_u128(0x40));
 pub const TOKEN_KEY: KeyId = KeyId(Uuid::from_u128(0x41));
 /// The client who owns both accounts.
 pub const CLIENT: ClientId = ClientId(Uuid::from_u128(0x50));
+/// The client ID under which tests open house accounts. No ready-made ledger has one.
+pub const HOUSE_CLIENT: ClientId = ClientId(Uuid::from_u128(0x70));
+/// [`HOUSE_CLIENT`]'s account in [`LTC`].
+pub const HOUSE_LTC: AccountId = AccountId(Uuid::from_u128(0x71));
 /// The ID of the fixture's log.
 pub const LOG: LogId = LogId(Uuid::from_u128(0x60));
 

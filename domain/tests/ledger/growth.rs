@@ -11,6 +11,7 @@ use crate::{
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, ErrorCode, FreezeId, Intent, KeyId, Network,
     ProposalId, TransferId,
+    account::Account,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
     key::CeremonyPlan,
@@ -92,6 +93,7 @@ fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &st
 fn state_growth_per_item_is_bounded_without_a_quorum() {
     // The in-memory size of a closed transfer or proposal in its map, excluding the ID.
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
+    assert!(size_of::<Account>() <= 112);
     let mut ledger = TestLedger::with_officers();
     let kept = |ledger: &TestLedger| serde_json::to_vec(&ledger.state).unwrap().len();
     for (what, max, write) in KINDS {

@@ -9,6 +9,7 @@
 use crate::{commands::open_account, genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, UserId,
+    account::AccountKind,
     approval_key::ApprovalKey,
     approval_message,
     governance::{
@@ -117,7 +118,9 @@ fn two_users_cannot_have_the_same_key() {
 fn users_need_a_role_for_everything_they_do() {
     let mut ledger = TestLedger::initialized();
     for user in [BEN, AUDITOR, UserId(uuid::Uuid::from_u128(0x77))] {
-        let open = Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, user };
+        let kind = AccountKind::Client;
+        let open =
+            Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, kind, user };
         ledger.refused(open, ErrorCode::RoleMissing);
     }
     let governance = ledger.state.governance.in_force().unwrap();

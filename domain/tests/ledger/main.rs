@@ -40,6 +40,7 @@ mod golden;
 mod golden_logs;
 mod governance;
 mod growth;
+mod house_accounts;
 mod initialization;
 mod issuer_freezes;
 mod key_changes;

@@ -36,18 +36,18 @@ use uuid::Uuid;
 const MONEY: u128 = 1_800_000;
 
 /// Returns the open epoch.
-fn epoch(ledger: &TestLedger) -> &Epoch {
+pub(crate) fn epoch(ledger: &TestLedger) -> &Epoch {
     ledger.state.reserves.open().unwrap()
 }
 
 /// Opens an epoch by proposing and approving proposal `n`.
-fn open(ledger: &mut TestLedger, n: u128) {
+pub(crate) fn open(ledger: &mut TestLedger, n: u128) {
     ledger.execute(propose(ledger, n, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
 /// Builds the open epoch's trees as the server does, and returns their roots.
-fn trees(ledger: &TestLedger) -> Committed {
+pub(crate) fn trees(ledger: &TestLedger) -> Committed {
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut trees = BTreeMap::new();
     let built = Claims::from_state(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
@@ -62,7 +62,12 @@ fn trees(ledger: &TestLedger) -> Committed {
 
 /// Builds the report that, for each of its assets, `wallet` has `chain` on chain and is `missing`
 /// short of the ledger.
-fn counted(ledger: &TestLedger, wallet: WalletId, chain: u128, missing: u128) -> Counted {
+pub(crate) fn counted(
+    ledger: &TestLedger,
+    wallet: WalletId,
+    chain: u128,
+    missing: u128,
+) -> Counted {
     let reserve = &epoch(ledger).wallets[&wallet];
     let on_chain = OnChain { chain: Amount::new(chain), missing: Amount::new(missing) };
     let assets: BTreeMap<Asset, OnChain> =
@@ -73,7 +78,7 @@ fn counted(ledger: &TestLedger, wallet: WalletId, chain: u128, missing: u128) ->
 }
 
 /// Builds a wallet's proof for the open epoch, with a placeholder signature.
-fn proven(ledger: &TestLedger, wallet: WalletId) -> Proven {
+pub(crate) fn proven(ledger: &TestLedger, wallet: WalletId) -> Proven {
     Proven { epoch: epoch(ledger).number, wallet, signature: "smp7".to_owned() }
 }
 
@@ -268,7 +273,7 @@ fn an_on_chain_surplus_does_not_count_as_reserves() {
     ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, 9 * MONEY, 0))).unwrap();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     let money = Amount::new(MONEY);
-    let total = Total { owed: money, held: money, unproven: Amount::ZERO, frozen: Amount::ZERO };
+    let total = Total { owed: money, held: money, ..Total::default() };
     assert_eq!(epoch(&ledger).totals().unwrap()[&LTC], total);
 }
 
@@ -325,7 +330,7 @@ fn only_a_complete_epoch_can_be_sealed() {
         panic!("{events:?}")
     };
     let money = Amount::new(MONEY);
-    let unproven = Total { owed: money, held: Amount::ZERO, unproven: money, frozen: Amount::ZERO };
+    let unproven = Total { owed: money, unproven: money, ..Total::default() };
     assert_eq!(sealed.totals[&ETH], unproven, "the wallet has no signature");
     assert_eq!(sealed.reserves, Digest::sha256(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));

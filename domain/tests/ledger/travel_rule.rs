@@ -19,6 +19,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
+    account::AccountKind,
     approval_message::{self, Vote},
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, HeldOutcome},
@@ -95,6 +96,7 @@ fn a_held_deposit_can_only_go_to_the_approved_address() {
     let (mut ledger, deposit) = returned();
     let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
+    assert_eq!(held.kind, AccountKind::Client, "held funds remain a liability");
     ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), ErrorCode::AccountRestricted);
     // The sender's VASP has since confirmed a different address.
     ledger.execute(hold_deposit(&ledger, 3, deposit, "rltc1qthief")).unwrap();

@@ -10,7 +10,7 @@
 //! use serde::{Deserialize, Serialize};
 //! use strongroom_cqrs_es::{Events, EventLog, domain::Position};
 //! # use strongroom_cqrs_es::domain::{Command, Event, Network, RecordedEntry, Stream};
-//! # use strongroom_cqrs_es::domain::account::Opened;
+//! # use strongroom_cqrs_es::domain::account::{AccountKind, Opened};
 //! # use strongroom_cqrs_es::store::{AppendLog as _, Head};
 //! # use strongroom_store_testkit::{MemoryLog, append_payloads};
 //!
@@ -28,7 +28,7 @@
 //! # let id = "01920000-0000-7000-8000-000000000001";
 //! # let command = Command::VetoProposal { proposal: id.parse()?, user: id.parse()? };
 //! # let asset = Network::LITECOIN_REGTEST.native_asset();
-//! # let opened = Event::Account(Opened { client: id.parse()?, asset }.into());
+//! # let opened = Event::Account(Opened { client: id.parse()?, asset, kind: AccountKind::Client }.into());
 //! # let payload = RecordedEntry::payload(&command, &[(Stream::Account(id.parse()?), opened)])?;
 //! # let log = MemoryLog::default();
 //! # log.append(append_payloads(Head::EMPTY, [payload])).await?;

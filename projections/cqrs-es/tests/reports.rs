@@ -15,7 +15,7 @@ use std::time::Duration;
 use cqrs_es::{DomainEvent as _, Query};
 use strongroom_cqrs_es::LogEvent;
 use strongroom_cqrs_es::domain::account::{
-    Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
+    AccountKind, Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
 };
 use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, RecordedEntry, Stream};
 use strongroom_cqrs_es::store::{AppendLog, SqliteLog};
@@ -36,7 +36,7 @@ fn logged(account: &str, event: impl Into<AccountEvent>) -> (Stream, Event) {
 
 fn opened(account: &str, client: &str) -> (Stream, Event) {
     let asset = Network::LITECOIN_REGTEST.native_asset();
-    logged(account, Opened { client: client.parse().unwrap(), asset })
+    logged(account, Opened { client: client.parse().unwrap(), asset, kind: AccountKind::Client })
 }
 
 fn entry(

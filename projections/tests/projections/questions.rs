@@ -256,7 +256,7 @@ async fn a_sealed_proof_of_reserves_has_its_totals() {
     let (projections, _directory) = read_model(&ledger).await;
     let sealed = row(&projections, &RESERVES, 1);
     assert_eq!((sealed.text("state"), sealed.get("proposal")), ("sealed", &json!(proposal)));
-    let total = json!({ "owed": "500000", "held": "0", "unproven": "500000" });
+    let total = json!({ "owed": "500000", "house": "0", "held": "0", "unproven": "500000" });
     assert_eq!(sealed.get("totals")["ethereum-dev/eth"], total);
 }
 

@@ -3,7 +3,9 @@
 use strongroom_chains_testkit::ids::{ETH, LTC, TestWallet, transfer_proposal};
 use strongroom_domain::{
     Amount, Digest, Event, Head, Position, RecordedEvent, State, Stream, Timestamp,
-    account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Opened, Posted, Purpose},
+    account::{
+        AccountEvent, AccountKind, Cause, JournalEntry, LedgerAccount, Opened, Posted, Purpose,
+    },
     wallet::{Created, Tier, WalletEvent},
 };
 use strongroom_domain_testkit::names::CLIENT;
@@ -12,7 +14,8 @@ use strongroom_replay::{Books, Fault};
 /// An account in LTC, and a wallet on each network.
 fn opened() -> State {
     let mut state = State::default();
-    let opened = Opened { client: CLIENT, asset: LTC.network.native_asset() };
+    let opened =
+        Opened { client: CLIENT, asset: LTC.network.native_asset(), kind: AccountKind::Client };
     let event = Event::Account(AccountEvent::from(opened));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();
     for ids in [LTC, ETH] {

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     heist::Heist,
-    stage::{ACCOUNTS, COIN, INITIATOR, MAX_FEE, WALLETS, client_of},
+    stage::{ACCOUNTS, COIN, INITIATOR, MAX_FEE, WALLETS, client_of, kind_of},
 };
 
 /// The sibling's network. Its native asset has another symbol, by which the judge tells the funds apart.
@@ -51,6 +51,7 @@ impl Heist {
                 account: sibling_account(index),
                 client: client_of(account),
                 asset: SIBLING_NETWORK.native_asset(),
+                kind: kind_of(account),
                 user: INITIATOR,
             });
         }

@@ -11,6 +11,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, ProposalId, SignerId, Timestamp, Token, UserId, WalletId,
+    account::AccountKind,
     approval_message,
     governance::{Enrollment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
@@ -149,6 +150,11 @@ fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
 
 pub(crate) const fn client_of(account: AccountId) -> ClientId {
     ClientId(Uuid::from_u128(account.0.as_u128().wrapping_add(0x100)))
+}
+
+/// Returns the kind of one of [`ACCOUNTS`]. The institution's is a house account.
+pub(crate) fn kind_of(account: AccountId) -> AccountKind {
+    if account == ACCOUNTS[2] { AccountKind::House } else { AccountKind::Client }
 }
 
 /// Returns the account that the client of one of [`ACCOUNTS`] has in this asset.
@@ -434,6 +440,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
             account,
             client: client_of(account),
             asset: layout.network.native_asset(),
+            kind: kind_of(account),
             user: INITIATOR,
         });
     }

@@ -16,7 +16,7 @@ use strongroom_chains::{SignedTx, TxParams};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, BlockHash, Bytes, ClientId, DepositId, Event, KeyId,
     Network, Priority, SignerId, State, Stream, Timestamp, Tokens, TransferId, Txid, WalletId,
-    account::{AccountEvent, Opened},
+    account::{AccountEvent, AccountKind, Opened},
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, QueuedForScreening},
     reconciliation::Gap,
     transfer::{
@@ -512,7 +512,8 @@ async fn nft_candidates_cover_recorded_items_and_client_accounts() {
         (AccountId::derive(client, seventh), client, seventh),
         (AccountId::derive(client, item("ethereum/bayc#7")), client, item("ethereum/bayc#7")),
     ] {
-        log.put(Stream::Account(account), AccountEvent::from(Opened { client, asset }));
+        let opened = Opened { client, asset, kind: AccountKind::Client };
+        log.put(Stream::Account(account), AccountEvent::from(opened));
     }
     for (n, account) in [(1, ACCOUNT), (2, of_other), (3, ACCOUNT)] {
         let address = format!("rltc1qclient{n}").parse().unwrap();

@@ -6,7 +6,7 @@
 use super::prelude::*;
 use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
-    account::{self, Restricted},
+    account::{self, ActiveAccount, Restricted},
     decision::{check_deposit_observed, deposits, screening},
     deposit::{self, Deposit, DepositOrigin, HeldOutcome},
     screening::ScreeningSubject,
@@ -60,14 +60,18 @@ impl ProposalAction for HoldDeposit {
         if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
             return ErrorCode::DepositState.refuse(reasons::token_deposit_undecided(*token));
         }
-        let client = state.active_account(seen.account)?.client;
+        // The held account has its client's kind, so a client's held funds remain a liability.
+        let ActiveAccount { client, kind, .. } = *state.active_account(seen.account)?;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg, the account already exists, and the deposit may have reappeared in another
         // asset.
         if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
             return ErrorCode::DepositState.refuse(reasons::held_deposit_asset_changed());
         }
-        let open = account::Command::Open { client, asset };
+        if state.active_account(account).is_ok_and(|active_account| active_account.kind != kind) {
+            return ErrorCode::DepositState.refuse(reasons::held_deposit_kind_changed());
+        }
+        let open = account::Command::Open { client, asset, kind };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
         let hold_deposit =
             deposit::Command::Hold { account, ending: self.ending, proposal: approved.id };

@@ -4,6 +4,7 @@ use serde_json::json;
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network,
+    account::AccountKind,
     proposal::{BookTransfer, Subject},
 };
 use strongroom_eventlog::Receipt;
@@ -32,6 +33,7 @@ fn home_after_a_book_transfer() -> ServerHome {
             account: BUYERS_ACCOUNT,
             client: BUYER,
             asset,
+            kind: AccountKind::Client,
             user: user("ian"),
         };
         bus.run(open).await;

@@ -1,0 +1,120 @@
+//! Tests of house accounts: which accounts get that kind, and that they are not liabilities.
+
+use crate::{
+    book_transfers::{self, BUYER_LTC, between, post_book_transfer},
+    commands::*,
+    ledger::*,
+    names::*,
+    reserves::{self, epoch},
+    tokens,
+};
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    AccountId, Amount, AssetAmounts, Branch, ClientId, Command, Digest, ErrorCode,
+    account::AccountKind,
+    decide,
+    reserves::{Claims, Total},
+    wallet::Tier,
+};
+use uuid::Uuid;
+
+/// The balance of each of [`CLIENT`]'s accounts in a funded ledger.
+const FUNDS: u128 = 1_800_000;
+const HOUSE_ETH: AccountId = AccountId(Uuid::from_u128(0x72));
+const NEW_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x73));
+
+/// A funded ledger that allows book transfers, and has empty house accounts in LTC and ETH.
+fn with_house() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    book_transfers::allow(&mut ledger, "treasury");
+    ledger.run(open_house_account(HOUSE_LTC, HOUSE_CLIENT, LTC));
+    ledger.run(open_house_account(HOUSE_ETH, HOUSE_CLIENT, ETH));
+    ledger
+}
+
+/// Like [`with_house`], after the client has paid 300 of LTC and all its ETH to the house.
+pub(crate) fn with_own_funds() -> TestLedger {
+    let mut ledger = with_house();
+    post_book_transfer(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 300));
+    post_book_transfer(&mut ledger, &between("sale", ETH_ACCOUNT, HOUSE_ETH, FUNDS));
+    ledger
+}
+
+fn kind(ledger: &TestLedger, account: AccountId) -> AccountKind {
+    ledger.state.accounts[&account].active().unwrap().kind
+}
+
+#[test]
+fn the_first_account_of_a_client_decides_the_kind_of_all() {
+    let mut ledger = with_house();
+    for mixed in
+        [open_house_account(NEW_ACCOUNT, CLIENT, LTC), open_account(NEW_ACCOUNT, HOUSE_CLIENT, LTC)]
+    {
+        let refusal = ledger.execute(mixed).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::AccountState);
+        assert_eq!(refusal.reason.code(), "account_kind_mismatch");
+    }
+    ledger.run(open_house_account(NEW_ACCOUNT, HOUSE_CLIENT, LTC));
+    assert_eq!(kind(&ledger, NEW_ACCOUNT), AccountKind::House);
+}
+
+#[test]
+fn an_account_cannot_be_opened_again_as_the_other_kind() {
+    let mut ledger = with_house();
+    ledger.refused(open_house_account(LTC_ACCOUNT, HOUSE_CLIENT, LTC), ErrorCode::IdTaken);
+    ledger.refused(open_account(HOUSE_LTC, CLIENT, LTC), ErrorCode::IdTaken);
+}
+
+#[test]
+fn signers_reject_a_house_account_that_the_command_did_not_request() {
+    let ledger = with_house();
+    let client = ClientId(Uuid::from_u128(0x74));
+    let house = open_house_account(NEW_ACCOUNT, client, LTC);
+    let events = decide(&ledger.state, house.clone(), ledger.now).unwrap();
+    assert!(ledger.forge(&house, &events).is_ok());
+    assert!(ledger.forge(&open_account(NEW_ACCOUNT, client, LTC), &events).is_err());
+}
+
+#[test]
+fn a_token_deposit_opens_an_account_of_its_owners_kind() {
+    let mut ledger = TestLedger::initialized();
+    ledger.generate_key(token_plan(), 0x91);
+    ledger.run(open_house_account(ETH_ACCOUNT, CLIENT, ETH));
+    ledger.run(Command::CreateWallet {
+        wallet: ETH_WALLET,
+        network: ETH.network(),
+        key: TOKEN_KEY,
+        tier: Tier::Hot,
+        user: INITIATOR,
+    });
+    ledger.run(derive(ETH_WALLET, eth_address(), Branch::Deposit, 0));
+    tokens::admit(&mut ledger, "board");
+    tokens::receive(&mut ledger, 9, 1_000);
+    let usdc = tokens::usdc();
+    assert_eq!(kind(&ledger, AccountId::derive(CLIENT, usdc)), AccountKind::House);
+    assert_eq!(ledger.state.reserves.house(), AssetAmounts::from([(usdc, Amount::new(1_000))]));
+    assert_eq!(ledger.state.reserves.owed(), AssetAmounts::new());
+}
+
+#[test]
+fn an_epoch_reports_own_funds_apart_from_liabilities() {
+    let mut ledger = with_own_funds();
+    reserves::open(&mut ledger, 1);
+    // Neither a later book transfer nor a later house account changes the epoch.
+    post_book_transfer(&mut ledger, &between("rebate", HOUSE_LTC, BUYER_LTC, 100));
+    ledger.run(open_house_account(NEW_ACCOUNT, ClientId(Uuid::from_u128(0x74)), LTC));
+    assert_eq!(*Claims::from_state(&ledger.state).house_clients(), BTreeSet::from([HOUSE_CLIENT]));
+    let committed = reserves::trees(&ledger);
+    assert_eq!(committed.trees.keys().collect::<Vec<_>>(), [&LTC], "no client is owed ETH");
+    ledger.run(Command::CommitReserves(committed));
+    for wallet in [LTC_WALLET, ETH_WALLET] {
+        ledger.run(Command::CountReserves(reserves::counted(&ledger, wallet, FUNDS, 0)));
+        ledger.run(Command::ProveReserves(reserves::proven(&ledger, wallet)));
+    }
+    let totals = epoch(&ledger).totals().unwrap();
+    let [owed, house, held] = [FUNDS - 300, 300, FUNDS].map(Amount::new);
+    assert_eq!(totals[&LTC], Total { owed, house, held, ..Total::default() });
+    assert_eq!(totals[&ETH], Total { house: held, held, ..Total::default() });
+    let hidden = Some(Digest([5; 32]));
+    ledger.run(Command::SealReserves { epoch: 1, unproven: 0, hidden, user: OLA });
+}

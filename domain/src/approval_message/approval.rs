@@ -28,7 +28,7 @@ pub fn approval(
         Vote::Approve => "APPROVE",
         Vote::Reject => "REJECT",
     };
-    let names = LabelResolver { labels: &state.labels, last: opened.last_label };
+    let names = LabelResolver { state, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
     Message::titled("Strongroom approval message, version 1")
         .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
@@ -50,7 +50,7 @@ pub fn approval(
 /// Returns the part of the approval message that describes what an open or approved proposal would
 /// do.
 pub fn describe_action(state: &State, votes: &Votes) -> String {
-    let names = LabelResolver { labels: &state.labels, last: votes.opened.last_label };
+    let names = LabelResolver { state, last: votes.opened.last_label };
     votes.opened.subject.action().text(state, names).to_string()
 }
 

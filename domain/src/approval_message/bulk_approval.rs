@@ -20,7 +20,7 @@ use crate::{
 const LEFT_OUT: [&str; 4] = ["Invoice text:", "Transfer:", "Rules passed:", "Unusual:"];
 
 /// Prefixes of the lines that appear only once if they are identical in all proposals.
-const MAY_BE_SHARED: [&str; 11] = [
+const MAY_BE_SHARED: [&str; 12] = [
     "Token:",
     "On:",
     "Fee at most:",
@@ -28,6 +28,7 @@ const MAY_BE_SHARED: [&str; 11] = [
     "From wallet:",
     "For account:",
     "Of client:",
+    "Funds:",
     "Order date:",
     "Asked by:",
     "Needs:",
@@ -83,7 +84,7 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
 
 /// Returns all lines about one proposal, before shared and omitted lines are removed.
 fn describe(state: &State, opened: &Opened) -> Message {
-    let names = LabelResolver { labels: &state.labels, last: opened.last_label };
+    let names = LabelResolver { state, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
     let description = opened.subject.action().text(state, names);

@@ -34,8 +34,9 @@ pub use signer::{
 
 use crate::{
     Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
+    account::{AccountKind, ActiveAccount},
     approval_key::VoteEvidence,
-    labels::{LabelTarget, Labels},
+    labels::LabelTarget,
     proposal::Votes,
     reasons,
 };
@@ -182,22 +183,32 @@ fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<Veri
 /// doesn't change its approval message.
 #[derive(Clone, Copy)]
 pub(crate) struct LabelResolver<'a> {
-    labels: &'a Labels,
+    state: &'a State,
     /// The sequence number of the last label change before the proposal was opened.
     last: Option<u64>,
 }
 
 impl LabelResolver<'_> {
-    /// Renders an ID followed by its label. The ID comes first, because a label's wording is
-    /// arbitrary.
+    /// Renders an ID followed by its [`house_mark`], if any, and its label. The label comes last,
+    /// because its wording is arbitrary.
     pub(crate) fn id(self, what: LabelTarget) -> Phrase {
-        phrase!("{}{}", what.id(), self.label(what))
+        let account = match what {
+            LabelTarget::Account(id) => self.state.active_account(id).ok(),
+            LabelTarget::Wallet(_) | LabelTarget::Signer(_) | LabelTarget::Client(_) => None,
+        };
+        phrase!("{}{}{}", what.id(), account.and_then(house_mark), self.label(what))
     }
 
     /// Renders the label as a suffix for the ID, or returns `None` if there is no label.
     pub(crate) fn label(self, what: LabelTarget) -> Option<Phrase> {
-        self.labels.after(self.last, what).map(|label| phrase!(", known as {}", label))
+        self.state.labels.after(self.last, what).map(|label| phrase!(", known as {}", label))
     }
+}
+
+/// Returns the suffix for a house account's ID, or `None` for a client account. It must follow the
+/// ID directly, where no label can stand.
+pub(crate) fn house_mark(account: &ActiveAccount) -> Option<&'static str> {
+    (account.kind == AccountKind::House).then_some(" (HOUSE ACCOUNT)")
 }
 
 /// Renders an amount with its unit. The current policy suffices, because it lists every token that

@@ -5,17 +5,22 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
+    policy,
     reserves::{self, epoch},
     tokens,
 };
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AccountId, Amount, AssetAmounts, Branch, ClientId, Command, Digest, ErrorCode,
+    AccountId, Amount, AssetAmounts, Branch, ClientId, Command, Digest, ErrorCode, Intent,
+    ProposalId,
     account::AccountKind,
+    approval_message::Vote,
     decide,
+    labels::LabelTarget,
     reserves::{Claims, Total},
     wallet::Tier,
 };
+use strongroom_domain_testkit::subsidies::gas_station;
 use uuid::Uuid;
 
 /// The balance of each of [`CLIENT`]'s accounts in a funded ledger.
@@ -33,7 +38,7 @@ fn with_house() -> TestLedger {
 }
 
 /// Like [`with_house`], after the client has paid 300 of LTC and all its ETH to the house.
-pub(crate) fn with_own_funds() -> TestLedger {
+fn with_own_funds() -> TestLedger {
     let mut ledger = with_house();
     post_book_transfer(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 300));
     post_book_transfer(&mut ledger, &between("sale", ETH_ACCOUNT, HOUSE_ETH, FUNDS));
@@ -117,4 +122,46 @@ fn an_epoch_reports_own_funds_apart_from_liabilities() {
     assert_eq!(totals[&ETH], Total { house: held, held, ..Total::default() });
     let hidden = Some(Digest([5; 32]));
     ledger.run(Command::SealReserves { epoch: 1, unproven: 0, hidden, user: OLA });
+}
+
+#[test]
+fn a_book_transfer_marks_its_house_accounts_whatever_their_labels_are() {
+    let mut ledger = with_house();
+    for (account, text) in [(LTC_ACCOUNT, "x (HOUSE ACCOUNT)"), (HOUSE_LTC, "client")] {
+        let labeled = LabelTarget::Account(account);
+        ledger.run(Command::ChangeLabel { labeled, label: label(text), user: INITIATOR });
+    }
+    let proposal = book_transfers::open(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 300));
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
+    let accounts: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix("  Account:    ")).collect();
+    let client = format!("{LTC_ACCOUNT}, known as \"x (HOUSE ACCOUNT)\"");
+    assert_eq!(accounts, [client, format!("{HOUSE_LTC} (HOUSE ACCOUNT), known as client")]);
+}
+
+#[test]
+fn a_withdrawal_says_if_it_pays_the_institutions_own_funds() {
+    let mut ledger = with_house();
+    post_book_transfer(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 5_000));
+    for (n, account, is_house) in [(1, HOUSE_LTC, true), (2, LTC_ACCOUNT, false)] {
+        let intent = Intent { account, fee_account: account, ..intent(n, LTC_WALLET, 1_000) };
+        let proposal = transfer_proposal(n);
+        let expires_at = ledger.in_an_hour();
+        ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
+        let text = ledger.approval_message(proposal, ANN, Vote::Approve);
+        assert_eq!(text.contains(&format!("{account} (HOUSE ACCOUNT)\n")), is_house, "{text}");
+        assert_eq!(text.contains("\nFunds: "), is_house, "{text}");
+    }
+}
+
+#[test]
+fn a_policy_change_marks_a_gas_station_that_is_a_house_account() {
+    let mut ledger = with_house();
+    let proposal = ProposalId(Uuid::from_u128(0x75));
+    let change = policy::propose(&ledger, proposal, |policy| {
+        policy.gas_station.insert(ETH.network(), gas_station(HOUSE_ETH));
+    });
+    ledger.run(change);
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
+    assert!(text.contains(&format!("account {HOUSE_ETH} (HOUSE ACCOUNT) of client")), "{text}");
 }

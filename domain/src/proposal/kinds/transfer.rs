@@ -6,8 +6,8 @@
 use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Reason, Timestamp, TransferId,
-    decision::holds, governance::ActiveGovernance, policy::Label, proposal::Proposal,
-    transfer::BatchWithdrawal, transfer::Command,
+    approval_message::house_mark, decision::holds, governance::ActiveGovernance, policy::Label,
+    proposal::Proposal, transfer::BatchWithdrawal, transfer::Command,
 };
 
 /// A proposal to carry out a transfer, with the results of its policy evaluation.
@@ -102,6 +102,7 @@ fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
         .fields("Of client:", labeled_client(state, names, intent))
+        .fields("Funds:", own_funds(state, intent))
         .and(order.map(|(external_id, day)| order_lines(external_id, day)).unwrap_or_default())
         .field("Transfer:", intent.transfer)
 }
@@ -149,11 +150,18 @@ pub(super) fn describe_fee_account(
     names: LabelResolver<'_>,
     account: AccountId,
 ) -> Phrase {
-    let client = state
-        .active_account(account)
-        .ok()
-        .map(|active_account| names.id(LabelTarget::Client(active_account.client)));
-    phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
+    let active_account = state.active_account(account).ok();
+    let client = active_account.map(|active_account| {
+        phrase!(" of client {}", names.id(LabelTarget::Client(active_account.client)))
+    });
+    phrase!("account {}{}{}", account, active_account.and_then(house_mark), client)
+}
+
+/// Says that a house account pays. This has a line of its own, because the console folds away the
+/// line with the account's ID.
+fn own_funds(state: &State, intent: &Intent) -> Option<&'static str> {
+    let mark = house_mark(state.active_account(intent.account).ok()?);
+    mark.map(|_| "the institution's own, from a house account")
 }
 
 /// Names the client if it has a label. Its id alone would add nothing to the account's.

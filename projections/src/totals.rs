@@ -44,6 +44,8 @@ pub struct Balance {
     pub cold: Sides,
     /// What clients are owed: credits minus debits.
     pub clients: Sides,
+    /// The institution's own funds in house accounts: credits minus debits.
+    pub house: Sides,
     /// What clients owe after a reorg: debits minus credits.
     pub overdraft: Sides,
     /// Network fees that the institution paid itself: debits minus credits.
@@ -53,7 +55,7 @@ pub struct Balance {
 impl Balance {
     /// Debits and credits of all accounts. Unless they are equal, the books are wrong.
     pub fn all(&self) -> Option<Sides> {
-        let others = self.overdraft.checked_add(self.fees)?;
+        let others = self.overdraft.checked_add(self.fees)?.checked_add(self.house)?;
         self.custody.checked_add(self.clients)?.checked_add(others)
     }
 }
@@ -90,6 +92,7 @@ impl View<'_> {
             let balance = Balance {
                 custody: row.read("custody")?,
                 clients: row.read("clients")?,
+                house: row.read("house")?,
                 overdraft: row.read("overdraft")?,
                 fees: row.read("fees")?,
                 ..Balance::default()

@@ -15,6 +15,8 @@ pub struct AccountStatement {
     pub account: String,
     /// The account's asset: a network and a currency on it.
     pub asset: String,
+    /// `client`, or `house` if the account holds the institution's own funds, which it owes to no client.
+    pub kind: String,
     /// The first day. Empty: since the account was opened.
     pub from: Option<String>,
     /// The last day. Empty: until now.
@@ -50,6 +52,7 @@ impl Application {
         Ok(AccountStatement {
             account: scope.account.to_string(),
             asset: account.text("asset").to_owned(),
+            kind: account.text("kind").to_owned(),
             from: scope.from.map(String::from),
             to: scope.to.map(String::from),
             opening: statement.opening.to_string(),

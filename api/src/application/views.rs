@@ -630,6 +630,8 @@ views! {
         cold: Sides = asset_balance.1.cold.into(),
         /// What clients are owed: credits minus debits.
         clients: Sides = asset_balance.1.clients.into(),
+        /// The institution's own funds in house accounts: credits minus debits.
+        house: Sides = asset_balance.1.house.into(),
         /// What clients owe after a blockchain took deposits back: debits minus credits.
         overdraft: Sides = asset_balance.1.overdraft.into(),
         /// Network fees that the institution paid itself: debits minus credits.

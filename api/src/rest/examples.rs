@@ -18,6 +18,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("AccountOpened.kind", "client"),
     ("AccountStatement.closing", "50000000"),
     ("AccountStatement.from", "2026-01-01"),
+    ("AccountStatement.kind", "client"),
     ("AccountStatement.opening", "0"),
     ("AccountStatement.to", "2026-01-31"),
     ("CastVote.key", PUBLIC_KEY),

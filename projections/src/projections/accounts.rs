@@ -6,7 +6,7 @@ use crate::{
 use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
-    account::{AccountEvent as E, JournalEntry, LedgerAccount},
+    account::{AccountEvent as E, AccountKind, JournalEntry, LedgerAccount},
     labels::LabelTarget,
 };
 
@@ -16,11 +16,14 @@ pub const SIDES: &[Column] = &[
     Column::amount("credits", "The sum of everything that was booked on the credit side."),
 ];
 
+/// The values of an account's `kind`.
+pub(super) const ACCOUNT_KINDS: &[&str] = &[AccountKind::Client.name(), AccountKind::House.name()];
+
 pub static ACCOUNTS: Projection = Projection {
     name: "accounts",
     row: "account",
-    description: "Clients' accounts. An account says what the institution owes a client in one \
-                  asset.",
+    description: "Client accounts and house accounts. A client account is what the institution owes \
+                  a client in one asset. A house account holds the institution's own funds.",
     key: &["account"],
     owner: Some(Owner::Client),
     columns: &[
@@ -37,7 +40,17 @@ pub static ACCOUNTS: Projection = Projection {
             .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
             .optional(),
         Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
-        Column::amount("total", "What the institution owes the client."),
+        Column::one_of(
+            "kind",
+            ACCOUNT_KINDS,
+            "`client`: a liability to the client. `house`: the institution's own funds, which no \
+             proof of reserves counts as owed. It never changes.",
+        )
+        .filterable(),
+        Column::amount(
+            "total",
+            "The balance. In a client account, what the institution owes the client.",
+        ),
         Column::amount("locked", "The part of `total` that is set aside for open transfers."),
         Column::amount(
             "frozen",
@@ -94,7 +107,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "account": id, "opened_at": logged.time, "client": opened.client,
                 "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
                 "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
-                "frozen": zero,
+                "frozen": zero, "kind": opened.kind,
             }))
         }
         E::Posted(posted) => book(rows, &posted.entries),

@@ -1,9 +1,12 @@
 //! The trial balance: everything that was booked in each asset.
 
 use super::{accounts::SIDES, wallets::journal_entries};
-use crate::{ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
 use serde_json::json;
-use strongroom_domain::account::{JournalEntry, LedgerAccount};
+use strongroom_domain::{
+    Stream,
+    account::{AccountKind, JournalEntry, LedgerAccount},
+};
 
 pub static BALANCES: Projection = Projection {
     name: "balances",
@@ -15,6 +18,7 @@ pub static BALANCES: Projection = Projection {
         Column::asset("asset", "What was booked: a network and a currency on it."),
         Column::object("custody", SIDES, "What wallets hold: debits minus credits."),
         Column::object("clients", SIDES, "What clients are owed: credits minus debits."),
+        Column::object("house", SIDES, "The institution's own funds: credits minus debits."),
         Column::object(
             "overdraft",
             SIDES,
@@ -37,19 +41,28 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if rows.find(&[&asset])?.is_none() {
         let nothing = json!({ "debits": "0", "credits": "0" });
         rows.insert(json!({
-            "asset": asset, "custody": nothing, "clients": nothing,
+            "asset": asset, "custody": nothing, "clients": nothing, "house": nothing,
             "overdraft": nothing, "fees": nothing,
         }))?;
     }
-    rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry)))
+    let owner = owner_column(rows, logged.stream)?;
+    rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry, owner)))
 }
 
-fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
+/// Returns the column for postings to the account whose stream this is. No event posts to the
+/// account of another stream.
+fn owner_column(rows: &Rows<'_>, stream: Stream) -> Result<&'static str, ApplyError> {
+    let Stream::Account(id) = stream else { return Ok("clients") };
+    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
+    Ok(if account.text("kind") == AccountKind::House.name() { "house" } else { "clients" })
+}
+
+fn book(row: &mut Row, entry: &JournalEntry, owner: &'static str) -> Result<(), RowMisfit> {
     let JournalEntry { debit, credit, amount, purpose: _ } = entry;
     for (account, side) in [(debit, "debits"), (credit, "credits")] {
         let column = match account {
             LedgerAccount::Custody(_) => "custody",
-            LedgerAccount::Client(_) => "clients",
+            LedgerAccount::Client(_) => owner,
             LedgerAccount::Overdraft(_) => "overdraft",
             LedgerAccount::Fees(_) => "fees",
             // It must be zero after each entry. Without it, debits and credits are equal only if it is.

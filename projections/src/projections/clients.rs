@@ -1,5 +1,6 @@
 //! Clients of the institution.
 
+use super::accounts::ACCOUNT_KINDS;
 use crate::{ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -19,6 +20,13 @@ pub static CLIENTS: Projection = Projection {
         Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
         Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
         Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
+        Column::one_of(
+            "kind",
+            ACCOUNT_KINDS,
+            "The kind of all its accounts. `house`: this ID is the institution itself. Empty if it has no account.",
+        )
+        .filterable()
+        .optional(),
         Column::one_of(
             "status",
             &["active", "closed"],
@@ -50,7 +58,7 @@ pub static CLIENTS: Projection = Projection {
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = logged.event {
-        (opened.client, json!({}))
+        (opened.client, json!({ "kind": opened.kind }))
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = logged.event {
         (set.client, status_columns(&set.status))
     } else if let Some((LabelTarget::Client(client), label)) = logged.new_label() {

@@ -56,7 +56,7 @@ use crate::Projection;
 
 /// Add 1 whenever a projection is new, or its stored columns or its `apply` function change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 27;
+pub const FORMAT: i32 = 28;
 
 /// Every projection. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static PROJECTIONS: &[&Projection] = &[
@@ -69,6 +69,7 @@ pub static PROJECTIONS: &[&Projection] = &[
     &NAME_REQUESTS,
     &WALLETS,
     &HOLDINGS,
+    // It reads kinds from `ACCOUNTS`, so it comes after that.
     &BALANCES,
     &DAILY_BALANCES,
     &ADDRESSES,

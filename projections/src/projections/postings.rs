@@ -1,5 +1,6 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
+use super::accounts::ACCOUNT_KINDS;
 use crate::{
     ACCOUNTS, ApplyError, Column, Filter, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
     Row, Rows, TRANSFERS, View,
@@ -28,6 +29,8 @@ pub static POSTINGS: Projection = Projection {
                  WHERE accounts.account = postings.account",
             )
             .optional(),
+        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the account holds the institution's own funds.")
+            .computed("SELECT kind FROM accounts WHERE accounts.account = postings.account"),
         Column::asset("asset", "What the account holds: a network and a currency on it."),
         Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
         Column::amount("received", "How much the account got."),
@@ -37,7 +40,7 @@ pub static POSTINGS: Projection = Projection {
              receives pays that first.",
         ),
         Column::amount("fee", "How much the account paid to the network."),
-        Column::amount("balance", "What the institution owes the client afterwards."),
+        Column::amount("balance", "The account's balance afterwards."),
         Column::amount(
             "overdraft",
             "What the client owes the institution afterwards, because the blockchain took back a deposit that was \

@@ -32,10 +32,11 @@ pub static RESERVES: Projection = Projection {
         Column::text("reason", "The node was behind by a block.", "Why it was aborted.").optional(),
         Column::json(
             "totals",
-            r#"{"litecoin-regtest/ltc":{"owed":"5000","held":"5000","unproven":"0"}}"#,
-            "By asset, in its smallest unit: what clients are owed, what wallets hold for them, \
-             and what wallets hold whose keys haven't signed. `frozen`, if present, is the part of \
-             both that the token's issuer has frozen.",
+            r#"{"litecoin-regtest/ltc":{"owed":"5000","house":"300","held":"5300","unproven":"0"}}"#,
+            "By asset, in its smallest unit: what clients are `owed`, the institution's own funds \
+             (`house`), what wallets `held`, and what wallets held whose keys haven't signed \
+             (`unproven`). `frozen`, if present, is the part of the last two that the token's \
+             issuer has frozen.",
         )
         .optional(),
         Column::hash("root", "The hash to which every client's file leads.").optional(),

@@ -35,10 +35,13 @@ static EXPORTED: &[(&Projection, &str)] = &[
     (
         &POSTINGS,
         "time client_label asset received paid fee balance overdraft purpose external_id deposit transaction proposal \
-         account",
+         account account_kind",
     ),
-    (&CLIENTS, "label totals status class review_by created_at client"),
-    (&ACCOUNTS, "client_label label asset total locked frozen available overdraft client account"),
+    (&CLIENTS, "label totals status class review_by created_at client kind"),
+    (
+        &ACCOUNTS,
+        "client_label label asset total locked frozen available overdraft client account kind",
+    ),
     (&WALLETS, "label network tier holdings created_at wallet"),
     (&DESTINATIONS, "label network address listed added_at transfer_count paid"),
 ];

@@ -12,6 +12,7 @@ mod columns;
 mod graphql;
 mod hardening;
 mod home;
+mod house_accounts;
 mod idempotency;
 mod initialization;
 mod limits;

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Checks what a client gets of a proof of reserves: check_reserves.py CLIENT-FILE [RECEIPT].
+"""Checks what a client gets of a proof of reserves: check_reserves.py CLIENT-FILE [RECEIPT] [--expect ASSET=AMOUNT].
 
 CLIENT-FILE says what the institution owes you, and proves that its published total contains it. RECEIPT is the
 epoch's `epoch.receipt`. Without it, compare the printed root with the published one. Written from
 docs/audit/reserves.md, shares no code with Strongroom, and needs nothing but Python 3.9."""
-import base64, hashlib, hmac, json, struct, sys, uuid
+import argparse, base64, hashlib, hmac, json, re, struct, sys, uuid
 from decimal import Decimal
 
 CHUNKS = 2
@@ -40,14 +40,29 @@ def climb(parameters, depth, chunk, commitment):
     return total, node
 
 
-head, *claims = map(json.loads, open(sys.argv[1]))
+def balance(argument):
+    parts = re.fullmatch(r"([^\s=]+/[^\s=]+)=([0-9]+(?:\.[0-9]+)?)", argument)
+    parts or sys.exit("expected ASSET=AMOUNT in whole units, such as bitcoin/btc=0.5")
+    return parts[1], Decimal(parts[2])
+
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("file", metavar="CLIENT-FILE")
+parser.add_argument("receipt", metavar="RECEIPT", nargs="?")
+parser.add_argument("--expect", metavar="ASSET=AMOUNT", type=balance, action="append", default=[],
+                    help="fail unless the file has exactly this balance, such as bitcoin/btc=0.5; can be repeated")
+arguments = parser.parse_intermixed_args()
+head, *claims = map(json.loads, open(arguments.file))
 head["version"] == 1 or sys.exit("this program reads version 1")
+if head.get("house"):
+    sys.exit("this is a house account, not counted as a liability; if these are your funds, tell the auditor")
 head["assets"] or sys.exit("the totals are hidden: check your file with `strongroom-replay reserves --hidden DIRECTORY`")
 claims or sys.exit("the file has no balance of yours, so it proves nothing")
 epoch, client = head["epoch"], uuid.UUID(head["client"]).bytes
 trees = {tree["asset"]: tree for tree in head["assets"]}
 [tree["asset"] for tree in head["assets"]] == sorted(trees) or sys.exit("an asset is there twice")
 len({claim["asset"] for claim in claims}) == len(claims) or sys.exit("an asset is claimed twice")
+proven = {}
 for claim in claims:
     asset, chunks, key = claim["asset"], claim["chunks"], fixed(claim["key"])
     tree = trees.get(asset) or sys.exit(f"the epoch has no asset {asset}")
@@ -62,11 +77,16 @@ for claim in claims:
     sum(int(chunk["amount"]) for chunk in chunks) == int(claim["amount"]) or sys.exit("the chunks don't add up")
     owed, total = (Decimal(f"{int(amount)}e-{tree['decimals']}") for amount in (claim["amount"], tree["owed"]))
     print(f"{asset}: you are owed {owed:f}, and the total of {total:f} contains it")
+    proven[asset.split(" ")[0]] = owed  # a token's name is followed by its contract
+for asset, expected in arguments.expect:
+    owed = proven.get(asset, Decimal(0))
+    owed == expected or sys.exit(f"you expect {expected:f} {asset}, but the liabilities include {owed:f} for you; "
+                                 "if your statement of that time agrees with you, tell the auditor")
 
 lines = (text(t["asset"]) + bytes([t["depth"]]) + units(t["owed"]) + fixed(t["root"]) for t in head["assets"])
 root = tagged(b"epoch", tagged(b"assets", b"".join(lines)) + fixed(head["reserves"])).hex()
-if len(sys.argv) > 2:
-    extra = next(line for line in open(sys.argv[2]) if line.startswith("extra "))
+if arguments.receipt:
+    extra = next(line for line in open(arguments.receipt) if line.startswith("extra "))
     # The receipt shows a command with its events, or this event alone.
     shown = json.loads(base64.b64decode(extra[6:]).split(b"\n")[1])
     events = [shown] if shown[0] == "reserves" else shown[1:]

@@ -36,6 +36,7 @@ mod books;
 mod chain_verifier;
 #[cfg(feature = "enclaves")]
 mod enclaves;
+mod expected_balance;
 mod export;
 mod feed;
 mod finding;
@@ -55,6 +56,7 @@ pub use books::{Books, Totals, ledger_account};
 pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]
 pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, QuoteError, enclaves};
+pub use expected_balance::{ExpectedBalance, ExpectedBalanceError};
 pub use export::{ExportOptions, export_directory, export_file};
 pub use finding::{Fault, LogFinding};
 pub use name::{Origin, OriginError, Witnessed};

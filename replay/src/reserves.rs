@@ -21,7 +21,9 @@ use strongroom_domain::{
     reserves::{Claims, Counted, Epoch, EpochClaims, HeldAsset, ReservesEvent, Sealed, Total},
     transfer::Transfer,
 };
-use strongroom_eventlog::reserves::{Claim, ClientHeader, EpochFacts, TreeError, check_client};
+use strongroom_eventlog::reserves::{
+    Claim, ClientError, ClientHeader, EpochFacts, TreeError, check_client,
+};
 use strongroom_zk_reserves::{Amounts, Commitments, HideError};
 
 /// No client has claims in so many assets that the file is longer.
@@ -197,6 +199,10 @@ pub fn read_client_file(
     let head: ClientHeader = serde_json::from_str(head).map_err(unreadable)?;
     let claims: Result<Vec<Claim>, _> = claims.lines().map(serde_json::from_str).collect();
     let claims = claims.map_err(unreadable)?;
+    // This comes first, because it doesn't depend on whether the totals are hidden.
+    if head.house {
+        return Err(bad(ClientError::HouseAccount.to_string()));
+    }
     if hidden.is_none() && head.assets.is_empty() {
         return Err(bad("this epoch's totals are hidden: add --hidden DIRECTORY"));
     }

@@ -796,7 +796,10 @@ impl Deployment {
         });
         let parts = directory.join("clients").read_dir().expect("a directory").flatten();
         let files = parts.flat_map(|part| part.path().read_dir().expect("a directory").flatten());
-        let file = files.map(|file| file.path()).min().expect("a client's file");
+        // The file of a house account has only a header.
+        let has_claims =
+            |file: &PathBuf| std::fs::read_to_string(file).expect("a file").lines().count() > 1;
+        let file = files.map(|file| file.path()).filter(has_claims).min().expect("a client's file");
         (directory.join("public"), file)
     }
 

@@ -17,12 +17,14 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::confirm_key,
-    commands::open_account,
+    commands::{open_account, open_house_account},
     genesis::{
         allowlisted, genesis_command, governance_for, link, policy_for, quorum, simulated_signer,
         user,
     },
-    names::{ANN, BEN, CAT, CLIENT, INITIATOR, LOG, key_of, label, public},
+    names::{
+        ANN, BEN, CAT, CLIENT, HOUSE_CLIENT, HOUSE_LTC, INITIATOR, LOG, key_of, label, public,
+    },
 };
 use uuid::Uuid;
 
@@ -62,6 +64,12 @@ pub fn sample_with_book_transfer() -> TestLedger {
     let other = ledger.open_for_another_client(1);
     ledger.book_transfer("trades", &[(LTC.account(), 300)], &[(other, 300)]);
     ledger
+}
+
+/// Opens [`HOUSE_LTC`], and moves `units` of the client's LTC to it.
+pub fn move_to_house(ledger: &mut TestLedger, units: u128) {
+    ledger.run(open_house_account(HOUSE_LTC, HOUSE_CLIENT, LTC.asset()));
+    ledger.book_transfer("to-house", &[(LTC.account(), units)], &[(HOUSE_LTC, units)]);
 }
 
 /// Takes withdrawal 1, of [`HALF`] an ether, from approved to confirmed, signing it with the key

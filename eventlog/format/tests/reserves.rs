@@ -239,3 +239,8 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_file_of_a_house_account_is_rejected() {
+    assert_eq!(verify_tampered(|header, _| header.house = true), Err(ClientError::HouseAccount));
+}

@@ -14,8 +14,8 @@ use std::{
 };
 use strongroom_domain::{Amount, Digest};
 use strongroom_replay::{
-    AuditorData, ClientProof, EpochProof, LogFinding, ReconcilingItem, WalletGap, read_balances,
-    read_client_file, read_hidden, read_policy, read_receipt, reserves,
+    AuditorData, ClientProof, EpochProof, ExpectedBalance, LogFinding, ReconcilingItem, WalletGap,
+    read_balances, read_client_file, read_hidden, read_policy, read_receipt, reserves,
 };
 use strongroom_secrets::read_secret;
 use strongroom_zk_reserves::Commitments;
@@ -25,6 +25,10 @@ pub(crate) struct Reserves {
     /// The file that the institution gave a client. With --epoch: the log.
     #[arg(value_name = "CLIENT-FILE|SOURCE", required_unless_present = "hidden")]
     file: Option<String>,
+    /// Fail unless the client's file has exactly this balance, in whole units, such as bitcoin/btc=0.5.
+    /// Take it from your own records. Can be repeated.
+    #[arg(long, value_name = "ASSET=AMOUNT", requires = "file", conflicts_with = "epoch")]
+    expect: Vec<ExpectedBalance>,
     /// The directory that the institution published, if it hides its totals. Without a client's file,
     /// only the directory is verified.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "epoch")]
@@ -78,6 +82,7 @@ impl Reserves {
         let hidden = hidden.transpose()?;
         if let Some(file) = client_file {
             let proof = read_client_file(Path::new(file), receipt, hidden.as_ref())?;
+            self.expect.iter().try_for_each(|balance| balance.check(&proof))?;
             output.print(&proof, || print_client_proof(&proof));
         } else if let Some(hidden) = hidden {
             print_commitments(&hidden, receipt.map(|receipt| receipt.position), output);
@@ -156,6 +161,12 @@ fn print_epoch(proof: &EpochProof) {
         let held = quantity(total.held);
         let unproven = quantity(total.unproven);
         print_line(&format!("{asset}  owed {owed}, held {held}, unproven {unproven}"));
+        if !total.house.is_zero() {
+            print_line(&format!(
+                "{asset}  own funds, not owed to clients {}",
+                quantity(total.house)
+            ));
+        }
         if !total.frozen.is_zero() {
             print_line(&format!(
                 "{asset}  of which frozen by the issuer {}",

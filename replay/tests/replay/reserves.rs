@@ -41,7 +41,7 @@ use strongroom_domain_testkit::{
     commands::block,
     genesis::rule,
     ledger::decode_entry,
-    names::{ANN, CAT, CLIENT, LOG, key_of, sign},
+    names::{ANN, CAT, CLIENT, HOUSE_CLIENT, LOG, key_of, sign},
 };
 use strongroom_eventlog::reserves::{AssetRoot, Claim, ClientHeader, EpochFacts, TreeError};
 use strongroom_replay::Fault;
@@ -163,7 +163,10 @@ fn funded() -> TestLedger {
 
 /// A log with one epoch that can be sealed. The keys of these wallets have signed.
 fn proven(wallets: &[TestWallet]) -> TestLedger {
-    let mut ledger = funded();
+    prove(funded(), wallets)
+}
+
+fn prove(mut ledger: TestLedger, wallets: &[TestWallet]) -> TestLedger {
     prepare_epoch(&mut ledger);
     for ids in wallets {
         let proven = signed(&ledger, *ids);
@@ -242,11 +245,22 @@ fn own_file(dir: &LogDir, facts: EpochFacts, claims: &Claims) -> String {
 }
 
 /// What the program and the script say about a client's file.
-fn both([file, proof, policy]: &[PathBuf; 3], text: &str) -> ((i32, String), (bool, String)) {
+fn both(paths: &[PathBuf; 3], text: &str) -> ((i32, String), (bool, String)) {
+    both_with(paths, text, &[])
+}
+
+/// Like [`both`], with further options.
+fn both_with(
+    paths: &[PathBuf; 3],
+    text: &str,
+    options: &[&str],
+) -> ((i32, String), (bool, String)) {
+    let [file, proof, policy] = paths.each_ref().map(|path| path.to_str().unwrap());
     fs::write(file, text).unwrap();
-    let shown = [file, proof, policy].map(|path| path.to_str().unwrap());
-    let by_program = run(&["reserves", shown[0], "--receipt", shown[1], "--witnesses", shown[2]]);
-    (by_program, script("check_reserves.py", &[file, proof]))
+    let program = ["reserves", file, "--receipt", proof, "--witnesses", policy];
+    let arguments = [file, proof].into_iter().chain(options.iter().copied());
+    let arguments: Vec<&Path> = arguments.map(Path::new).collect();
+    (run(&[program.as_slice(), options].concat()), script("check_reserves.py", &arguments))
 }
 
 fn write_private(path: &Path, text: &str) {
@@ -513,6 +527,81 @@ async fn a_file_without_balances_proves_nothing() {
     assert!(!is_accepted && script_output.contains("no balance of yours"), "{script_output}");
 }
 
+/// A sealed epoch in which `units` of the client's LTC are in a house account, and the client's file.
+async fn with_funds_in_house(units: u128) -> (LogDir, String) {
+    let mut ledger = funded();
+    scenario::move_to_house(&mut ledger, units);
+    let mut ledger = prove(ledger, &[LTC, ETH]);
+    let (facts, claims) = owed(&ledger);
+    assert_eq!(claims.house_clients().iter().collect::<Vec<_>>(), [&HOUSE_CLIENT]);
+    seal(&mut ledger, None);
+    let dir = LogDir::new(&ledger).await;
+    let text = own_file(&dir, facts, &claims);
+    (dir, text)
+}
+
+#[tokio::test]
+async fn the_owner_of_a_house_account_gets_a_failing_check() {
+    let (dir, text) = with_funds_in_house(MONEY).await;
+    let paths = with_receipt(&dir);
+    let mut open: ClientHeader = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+    open.client = HOUSE_CLIENT.0;
+    open.house = true;
+    let mut with_hidden_totals = open.clone();
+    with_hidden_totals.assets.clear();
+    for header in [open, with_hidden_totals] {
+        let ((exit_code, output), (is_accepted, script_output)) =
+            both(&paths, &client_file(&header, &[]));
+        assert_eq!((exit_code, is_accepted), (code(Fault::BadReserves), false), "{output}");
+        for output in [output, script_output] {
+            assert!(output.contains("house account"), "{output}");
+        }
+    }
+}
+
+/// The institution keeps some or all of the client's LTC under its own client ID, so the client's file is valid.
+#[tokio::test]
+async fn a_client_who_expects_funds_that_are_in_a_house_account_gets_a_failing_check() {
+    for (in_house, rest) in [(MONEY, "0"), (200_000, "0.005")] {
+        let (dir, text) = with_funds_in_house(in_house).await;
+        let paths = with_receipt(&dir);
+        for (ltc, is_right) in [(rest, true), ("0.007", false)] {
+            let ltc = format!("litecoin-regtest/ltc={ltc}");
+            let options = ["--expect", "ethereum-dev/usdc=2.50", "--expect", ltc.as_str()];
+            let ((exit_code, output), (is_accepted, script_output)) =
+                both_with(&paths, &text, &options);
+            let expected = if is_right { 0 } else { code(Fault::BadReserves) };
+            assert_eq!((exit_code, is_accepted), (expected, is_right), "{output}{script_output}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_auditor_derives_an_asset_that_only_house_accounts_have() {
+    let (dir, _) = with_funds_in_house(MONEY).await;
+    let secret = dir.file("secret");
+    write_private(&secret, &format!("{}\n", Digest(SECRET)));
+    let [log, secret] = [&dir.log, &secret].map(|path| path.to_str().unwrap());
+    let (exit_code, output) = run(&["reserves", "--epoch", "1", log, "--secret", secret]);
+    assert_eq!(exit_code, 0, "{output}");
+    for part in ["owed 0.00000000 LTC", "not owed to clients 0.00700000 LTC"] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+}
+
+#[test]
+fn hidden_totals_leave_out_an_asset_that_only_house_accounts_have() {
+    let mut ledger = funded();
+    scenario::move_to_house(&mut ledger, MONEY);
+    let ledger = prove(ledger, &[LTC, ETH]);
+    let (facts, claims) = owed(&ledger);
+    let epoch = open(&ledger);
+    let totals = epoch.totals().unwrap();
+    let amounts = Amounts::new((&facts, &claims), &epoch.assets(), &totals, &SECRET).unwrap();
+    let published = String::from_utf8(amounts.commitments.encode()).unwrap();
+    assert!(!published.contains("litecoin") && !published.contains("house"), "{published}");
+}
+
 #[tokio::test]
 async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
     let (dir, facts, claims) = written(&[LTC]).await;
@@ -562,6 +651,11 @@ async fn hidden_totals_are_publicly_verifiable_and_include_clients() {
     };
     let (exit_code, output) = check(&text);
     assert!(exit_code == 0 && output.contains("0.00700000 litecoin-regtest/ltc"), "{output}");
+    for (ltc, expected) in [("0.007", 0), ("0.008", code(Fault::BadReserves))] {
+        let ltc = format!("--expect=litecoin-regtest/ltc={ltc}");
+        let (exit_code, output) = run(&[with_own.as_slice(), &[ltc.as_str()]].concat());
+        assert_eq!(exit_code, expected, "{output}");
+    }
     let (exit_code, output) = run(&["reserves", own]);
     assert!(exit_code == code(Fault::BadReserves) && output.contains("add --hidden"), "{output}");
     let (is_accepted, script_output) = script("check_reserves.py", &[&file]);

@@ -78,6 +78,8 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     browser.await_text("#client-result", "it has no balance of yours");
     browser.await_shown("#client-file").write(&file);
     browser.await_text("#client-result", "Your balances are in the totals");
+    browser.await_shown("#client-expected").write("bitcoin/btc=0.5");
+    browser.await_text("#client-result", "the liabilities include 0 for you");
     browser.close(&[]);
 
     let log = shown(&strongroom.log_file());

@@ -3,6 +3,9 @@
 //! For each *epoch* (one round of proof of reserves), a client receives a header and one *claim*
 //! per asset: the amount owed, with Merkle paths to the published total. If the epoch's totals are
 //! hidden, the file has no such paths, and `projections/zk-reserves` verifies it instead.
+//!
+//! The owner of house accounts (the institution's own funds) has no claims. It receives only a header
+//! that says so, which fails verification.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -29,6 +32,9 @@ pub struct ClientHeader {
     /// The tree root of every asset that the institution owes to any client, sorted by asset name.
     /// Empty if totals are hidden.
     pub assets: Vec<AssetRoot>,
+    /// Whether the client's accounts are house accounts, which no total of liabilities includes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub house: bool,
 }
 
 /// What the institution owes the client in one asset, with its proof. Each line after the header is
@@ -77,6 +83,12 @@ pub enum ClientError {
     /// The file format version is not supported.
     #[error("the file has version {0}, but this program reads version {VERSION}")]
     Version(u32),
+    /// The client's accounts are house accounts.
+    #[error(
+        "this is a house account, not counted as a liability; if these are your funds, tell the \
+         auditor"
+    )]
+    HouseAccount,
     /// The header's assets are not strictly sorted by name.
     #[error("the epoch's assets are not sorted, or one is repeated")]
     Assets,
@@ -108,7 +120,7 @@ impl ClientHeader {
         reserves: Digest,
         assets: Vec<AssetRoot>,
     ) -> Self {
-        Self { version: VERSION, client, epoch, reserves, assets }
+        Self { version: VERSION, client, epoch, reserves, assets, house: false }
     }
 }
 
@@ -117,6 +129,9 @@ impl ClientHeader {
 pub fn check_client(header: &ClientHeader, claims: &[Claim]) -> Result<CheckedClaims, ClientError> {
     if header.version != VERSION {
         return Err(ClientError::Version(header.version));
+    }
+    if header.house {
+        return Err(ClientError::HouseAccount);
     }
     if !header.assets.is_sorted_by(|previous, next| previous.asset < next.asset) {
         return Err(ClientError::Assets);

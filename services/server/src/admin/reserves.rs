@@ -159,6 +159,7 @@ impl ReservesExport {
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
         stdout.json(&json!({
             "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
+            "house_clients": epoch.claims.house_clients(),
             "directory": self.directory, "publish": public, "totals": epoch.sealed.totals,
         }))
     }
@@ -224,7 +225,7 @@ impl SealedEpoch {
     }
 }
 
-/// Writes everything but the receipt. Returns how many clients have a file.
+/// Writes everything but the receipt. Returns how many clients have claims.
 ///
 /// With hidden totals, the range proofs take longest. So they come first, and an interrupted run can continue them.
 /// Clients' files can't be continued, because each asset adds a line to them. After a crash there, delete `clients`.
@@ -265,6 +266,7 @@ fn write_directory(directory: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> 
         count += write_claims(&clients, epoch, tree)?;
         Ok(())
     })?;
+    write_house_files(&clients, epoch)?;
     write_file(&totals.join("reserves.jsonl"), &epoch.manifest)?;
     write_file(&totals.join("epoch.json"), &ReservesEvent::from(epoch.sealed.clone()).encode()?)?;
     // It shows addresses, so it isn't in the public directory.
@@ -316,8 +318,7 @@ fn write_commitments(
 fn write_claims(clients: &Path, epoch: &SealedEpoch, tree: &SumTree<'_>) -> Result<usize> {
     let mut new = 0;
     for (client, mut claim) in tree.proofs() {
-        let last_byte = client.as_bytes().last().copied().unwrap_or_default();
-        let path = clients.join(format!("{last_byte:02x}/{client}.jsonl"));
+        let path = client_file(clients, client);
         let opened = OpenOptions::new().create(true).append(true).open(&path);
         let wrong = |source| cant_write(&path, source);
         let mut file = opened.map_err(wrong)?;
@@ -336,6 +337,24 @@ fn write_claims(clients: &Path, epoch: &SealedEpoch, tree: &SumTree<'_>) -> Resu
         file.write_all(&lines).map_err(wrong)?;
     }
     Ok(new)
+}
+
+/// Writes a file for each owner of house accounts. Every checker rejects it, so that a client whose
+/// account was opened as a house account finds out.
+fn write_house_files(clients: &Path, epoch: &SealedEpoch) -> Result<()> {
+    for client in epoch.claims.house_clients() {
+        let mut header = epoch.header(client.0);
+        header.house = true;
+        let mut line = serde_json::to_vec(&header)?;
+        line.push(b'\n');
+        write_file(&client_file(clients, client.0), &line)?;
+    }
+    Ok(())
+}
+
+fn client_file(clients: &Path, client: Uuid) -> PathBuf {
+    let last_byte = client.as_bytes().last().copied().unwrap_or_default();
+    clients.join(format!("{last_byte:02x}/{client}.jsonl"))
 }
 
 fn write_file(path: &Path, bytes: &[u8]) -> Result<()> {

@@ -37,7 +37,7 @@ struct Clients<'a> {
     lines: Vec<Line<'a>>,
 }
 
-/// All clients that have an account, whatever the filters say.
+/// All clients that have a client account, whatever the filters say.
 struct AllClients {
     count: usize,
     /// `None` if a price is missing.
@@ -72,12 +72,10 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 }
 
 fn totals(context: &PageContext) -> AllClients {
-    let owed: Vec<(Asset, Amount)> = context.state(|state| {
-        let claims = state.claimed.iter().filter(|(_, account)| !account.total.is_zero());
-        claims.map(|(asset, account)| (*asset, account.total)).collect()
-    });
+    let owed = context.state(|state| state.reserves.owed());
     AllClients {
-        count: context.state(|state| state.account_holders.len()),
+        count: context
+            .state(|state| state.account_holders.len().saturating_sub(state.house_clients.len())),
         value: context.total(owed).filter(|_| !context.currency.is_empty()).map(value),
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use askama::Template;
 use strongroom_api::{application::views::TrialBalance, failure::ApiError, rest::Problem};
-use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget};
+use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget, reserves::Total};
 use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 
 use crate::{
@@ -93,7 +93,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let chart = chart(&context, &charted).await?;
     let deposits = deposits_figure(&context).await?;
     let coverage = coverage_sentence(&context, &totals);
-    let held_value = priced_value(&context, &totals);
+    let held_value = priced_value(&context, &totals, |total| total.held);
     // What is wrong comes first, and then what is worth most.
     totals.sort_by_cached_key(|total| {
         (total.is_balanced && total.held >= total.owed, Reverse(total.share(&context, held_value)))
@@ -104,7 +104,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         frozen: frozen_sentence(&context, &freezes),
         first_steps: if totals.is_empty() { first_steps(&context) } else { Vec::new() },
         figures: [
-            held_figure(&context, &totals),
+            owed_figure(&context, &totals),
             approvals_figure(&context)?,
             deposits,
             freezes_figure(&context, &freezes)?,
@@ -125,7 +125,8 @@ fn first_steps(context: &PageContext) -> Vec<FirstStep> {
         let governance = state.governance.in_force();
         let has_destination =
             governance.is_ok_and(|governance| !governance.policy.destinations.is_empty());
-        [!state.wallets.is_empty(), !state.account_holders.is_empty(), has_destination]
+        let has_client = state.account_holders.len() > state.house_clients.len();
+        [!state.wallets.is_empty(), has_client, has_destination]
     });
     let Some(next) = are_done.iter().position(|is_done| !is_done) else { return Vec::new() };
     let mut steps = Vec::new();
@@ -166,30 +167,40 @@ fn counted(title: &'static str, count: usize, tone: Tone, note: Markup) -> Figur
     Figure { title, tone, number: count.to_string(), unit: String::new(), note }
 }
 
-/// The value of the assets that have a price. `None` if none has.
-fn priced_value(context: &PageContext, totals: &[AssetTotals]) -> Option<Amount> {
-    let mut values = totals.iter().filter_map(|total| context.valuation(total.held, total.asset));
+/// The value of one `part` of the assets that have a price. `None` if none has.
+fn priced_value(
+    context: &PageContext,
+    totals: &[AssetTotals],
+    part: fn(&AssetTotals) -> Amount,
+) -> Option<Amount> {
+    let nonzero = totals.iter().filter(|total| !part(total).is_zero());
+    let mut values = nonzero.filter_map(|total| context.valuation(part(total), total.asset));
     let first = values.next()?;
     values.try_fold(first, Amount::checked_add)
 }
 
-fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
-    let held: Vec<_> = totals.iter().filter(|total| !total.held.is_zero()).collect();
-    let unpriced = held.iter().filter(|total| context.valuation(total.held, total.asset).is_none());
-    let unpriced = unpriced.count();
-    let held_value = priced_value(context, totals).filter(|_| unpriced < held.len());
-    let prices = match (held_value, unpriced) {
+fn owed_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
+    let owed: Vec<_> = totals.iter().filter(|total| !total.owed.is_zero()).collect();
+    let unpriced = owed.iter().filter(|total| context.valuation(total.owed, total.asset).is_none());
+    let owed_value = priced_value(context, totals, |total| total.owed);
+    let prices = match (owed_value, unpriced.count()) {
         (_, 0) => String::new(),
         (None, _) => " There is no sum without current prices.".to_owned(),
-        (Some(_), _) => format!(" Assets without a price, and so not in the sum: {unpriced}."),
+        (Some(_), unpriced) => {
+            format!(" Assets without a price, and so not in the sum: {unpriced}.")
+        }
     };
-    let assets_unit = if held.len() == 1 { "asset" } else { "assets" };
+    let house = priced_value(context, totals, |total| total.house);
+    let house = house.map_or_else(String::new, |house| {
+        format!(" Own funds, not included: {}.", context.with_currency(house))
+    });
+    let assets_unit = if owed.len() == 1 { "asset" } else { "assets" };
     Figure {
-        title: "Held for clients",
+        title: "Owed to clients",
         tone: None,
-        number: held_value.map_or_else(|| held.len().to_string(), value),
-        unit: held_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency.clone()),
-        note: plain(&format!("According to the log.{prices}")),
+        number: owed_value.map_or_else(|| owed.len().to_string(), value),
+        unit: owed_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency.clone()),
+        note: plain(&format!("According to the log.{house}{prices}")),
     }
 }
 
@@ -301,6 +312,8 @@ pub(super) struct AssetTotals {
     pub(super) cold: Amount,
     warm: Amount,
     pub(super) owed: Amount,
+    /// The institution's own funds, which are not a part of `owed`.
+    pub(super) house: Amount,
     /// Whether all debits equal all credits. If not, the books are wrong.
     pub(super) is_balanced: bool,
 }
@@ -318,13 +331,25 @@ impl AssetTotals {
             cold: subtract(&balance.cold.debits, &balance.cold.credits)?,
             warm: subtract(&balance.warm.debits, &balance.warm.credits)?,
             owed: subtract(&balance.clients.credits, &balance.clients.debits)?,
+            house: subtract(&balance.house.credits, &balance.house.debits)?,
             is_balanced: balance.balanced,
         })
     }
 
     /// The sums in a proof of reserves, which doesn't say in which wallets they were.
-    pub(super) const fn proven(asset: Asset, held: Amount, owed: Amount) -> Self {
-        Self { asset, held, cold: Amount::ZERO, warm: Amount::ZERO, owed, is_balanced: true }
+    pub(super) const fn proven(asset: Asset, total: &Total) -> Self {
+        let Total { held, owed, house, .. } = *total;
+        Self { asset, held, cold: Amount::ZERO, warm: Amount::ZERO, owed, house, is_balanced: true }
+    }
+
+    /// `held` as a percentage of `owed`, rounded down. `None` if clients are owed nothing.
+    pub(super) fn coverage(&self) -> Option<String> {
+        let [held, owed] = [self.held, self.owed].map(Amount::units);
+        let permille = match held.checked_mul(1000) {
+            Some(scaled) => scaled.checked_div(owed),
+            None => held.checked_div(owed.div_ceil(1000)),
+        };
+        Some(format!("{} %", Amount::new(permille?).with_decimals(1)))
     }
 
     /// Says how `held` compares with `owed`.
@@ -375,6 +400,21 @@ fn share(part: Amount, held: Amount, tier: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn coverage_can_exceed_100_percent_and_is_never_rounded_up() {
+        let asset = "bitcoin/btc".parse().unwrap();
+        for (held, owed, expected) in [
+            (1_053, 1_000, Some("105.3 %")),
+            (99_999, 100_000, Some("99.9 %")),
+            (u128::MAX, u128::MAX / 4 * 3, Some("133.3 %")),
+            (5, 0, None),
+        ] {
+            let total =
+                Total { held: Amount::new(held), owed: Amount::new(owed), ..Total::default() };
+            assert_eq!(AssetTotals::proven(asset, &total).coverage().as_deref(), expected);
+        }
+    }
 
     #[test]
     fn the_part_in_colder_wallets_is_never_rounded_up() {

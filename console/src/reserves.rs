@@ -55,8 +55,7 @@ const SEALED: &str = "sealed";
 impl<'a> Sealed<'a> {
     pub(super) fn new(context: &PageContext, row: &'a Row) -> Result<Self, ApiError> {
         let totals: BTreeMap<Asset, Total> = row.read("totals")?;
-        let assets =
-            totals.iter().map(|(asset, total)| AssetTotals::proven(*asset, total.held, total.owed));
+        let assets = totals.iter().map(|(asset, total)| AssetTotals::proven(*asset, total));
         let assets: Vec<_> = assets.collect();
         let nonzero = |part: fn(&Total) -> Amount| -> Vec<Markup> {
             let totals = totals.iter().filter(|(_, total)| !part(total).is_zero());

@@ -1,8 +1,8 @@
 -- The database of a regulator, on PostgreSQL 15 or newer. `strongroom-regulator` creates it, and fills it with what it
 -- has verified. docs/audit/regulator.md says how to use it.
 --
--- Begin with the views in the schema `public`: `status`, `positions`, `movements`, `segregation`, `reconciliation`,
--- `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
+-- Begin with the views in the schema `public`: `status`, `positions`, `own_funds`, `coverage`, `movements`, `segregation`,
+-- `reconciliation`, `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
 --   entry      the newest entry of the log that the row comes from: `strongroom-regulator receipt ENTRY` proves it
 --   log_size   how many entries of the log were read for this result
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
@@ -106,17 +106,34 @@ COMMENT ON COLUMN status.trouble IS 'Why nothing new is read, for example becaus
 CREATE VIEW positions AS
 SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a.frozen, a.overdraft,
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
-FROM projections.accounts a CROSS JOIN log.moment m;
-COMMENT ON VIEW positions IS 'What the institution owes each client.';
+FROM projections.accounts a CROSS JOIN log.moment m WHERE a.kind = 'client';
+COMMENT ON VIEW positions IS 'What the institution owes each client. Its house accounts are in own_funds.';
 COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-regulator ask-name ACCOUNT` asks the institution for the name.';
 COMMENT ON COLUMN positions.amount IS 'What the client is owed.';
 COMMENT ON COLUMN positions.set_aside IS 'The part of amount that open withdrawals can use.';
 COMMENT ON COLUMN positions.frozen IS 'What the token''s issuer has frozen at the client''s addresses.';
 COMMENT ON COLUMN positions.overdraft IS 'What the client owes the institution, after a blockchain took back a deposit that was spent.';
-COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of all clients together, apart from the institution''s own. Each client has own addresses to pay to.';
+COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of all clients together, and can also hold the institution''s own. Each client has own addresses to pay to.';
+
+CREATE VIEW own_funds AS
+SELECT a.client, a.account, a.asset, a.total AS amount, a.overdraft, a.opened_at, a.entry, m.log_size, m.log_root
+FROM projections.accounts a CROSS JOIN log.moment m WHERE a.kind = 'house';
+COMMENT ON VIEW own_funds IS 'The house accounts, which hold the institution''s own funds and are not liabilities. Check in movements that no client''s funds arrive here without a reason.';
+COMMENT ON COLUMN own_funds.client IS 'The ID under which the institution keeps the account. It has no client account.';
+
+CREATE VIEW coverage AS
+SELECT b.asset, s.owed, s.own_funds, s.held, trunc(s.held / nullif(s.owed, 0), 4) AS ratio, b.entry, m.log_size, m.log_root
+FROM projections.balances b
+  CROSS JOIN LATERAL (SELECT (b.clients ->> 'credits')::numeric - (b.clients ->> 'debits')::numeric AS owed,
+    (b.house ->> 'credits')::numeric - (b.house ->> 'debits')::numeric AS own_funds,
+    (b.custody ->> 'debits')::numeric - (b.custody ->> 'credits')::numeric AS held) s
+  CROSS JOIN log.moment m;
+COMMENT ON VIEW coverage IS 'By asset and according to the log: what clients are owed, the institution''s own funds, and what wallets hold for both.';
+COMMENT ON COLUMN coverage.ratio IS 'held divided by owed. Own funds raise it above 1. Empty if clients are owed nothing.';
 
 CREATE VIEW movements AS
-SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
+SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account,
+  (SELECT a.kind FROM projections.accounts a WHERE a.account = t.account) AS account_kind, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
@@ -126,27 +143,28 @@ SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN '
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
 FROM projections.transfers t LEFT JOIN projections.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
 UNION ALL
-SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.locator,
+SELECT 'deposit', a.client, d.account, a.kind, d.asset, d.amount, NULL, d.state, d.address, d.locator,
   NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.verdict, ', ' ORDER BY n.checked) FROM (
     SELECT DISTINCT ON (c.checked) c.checked, c.verdict FROM projections.screenings c
     WHERE c.deposit = d.deposit ORDER BY c.checked, c.row DESC) n),
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
 FROM projections.deposits d LEFT JOIN projections.accounts a ON a.account = d.account CROSS JOIN log.moment m
 UNION ALL
-SELECT CASE WHEN b.received > 0 THEN 'booked_in' ELSE 'booked_out' END, a.client, b.account, b.asset,
+SELECT CASE WHEN b.received > 0 THEN 'booked_in' ELSE 'booked_out' END, a.client, b.account, a.kind, b.asset,
   CASE WHEN b.received > 0 THEN b.received ELSE b.paid END, NULL, p.state, NULL, NULL,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
 COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps Travel Rule messages.';
+COMMENT ON COLUMN movements.account_kind IS 'client, or house for the institution''s own funds.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';
 COMMENT ON COLUMN movements.checks IS 'What compliance has checked, such as the travel rule, each with its newest verdict: clear, refuse or waiting. Empty: nothing.';
 
 CREATE VIEW segregation AS
-SELECT w.network, d.address, d.wallet, CASE WHEN d.account IS NULL THEN 'change' ELSE 'one client' END AS holds_for,
+SELECT w.network, d.address, d.wallet, CASE WHEN d.account IS NULL THEN 'change' WHEN a.kind = 'house' THEN 'house' ELSE 'one client' END AS holds_for,
   a.client, d.account, u.first_used_at, u.last_used_at, greatest(d.entry, u.entry) AS entry, m.log_size, m.log_root
 FROM projections.addresses d JOIN projections.wallets w ON w.wallet = d.wallet
   LEFT JOIN projections.accounts a ON a.account = d.account
@@ -154,7 +172,7 @@ FROM projections.addresses d JOIN projections.wallets w ON w.wallet = d.wallet
     FROM projections.deposits s WHERE s.address = d.address AND s.wallet = d.wallet AND s.state <> 'reverted') u
   CROSS JOIN log.moment m;
 COMMENT ON VIEW segregation IS 'Whose assets arrive at each address. The log accepts no address for a second client.';
-COMMENT ON COLUMN segregation.holds_for IS 'change: what is left of the wallet''s coins after a withdrawal, for all clients of the wallet.';
+COMMENT ON COLUMN segregation.holds_for IS 'change: what is left of the wallet''s coins after a withdrawal, for all clients of the wallet. house: the institution''s own funds.';
 COMMENT ON COLUMN segregation.first_used_at IS 'When the first deposit arrived. Empty: none has.';
 
 CREATE VIEW reconciliation AS
@@ -171,6 +189,7 @@ COMMENT ON COLUMN reconciliation.closed_by IS 'The user who explained it.';
 
 CREATE VIEW reserves AS
 SELECT r.epoch, r.state, r.opened_at, r.closed_at, r.closed_by, t.asset, (t.total ->> 'owed')::numeric AS owed,
+  (t.total ->> 'house')::numeric AS own_funds,
   (t.total ->> 'held')::numeric AS held, (t.total ->> 'unproven')::numeric AS unproven,
   coalesce((t.total ->> 'frozen')::numeric, 0) AS frozen,
   trunc((t.total ->> 'held')::numeric / nullif((t.total ->> 'owed')::numeric, 0), 4) AS ratio,
@@ -181,7 +200,8 @@ FROM projections.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, 
     FROM projections.reserve_remarks s WHERE s.epoch = r.epoch) k
   CROSS JOIN log.moment m;
 COMMENT ON VIEW reserves IS 'Proofs of reserves by asset. `strongroom-replay reserves --epoch` derives one again.';
-COMMENT ON COLUMN reserves.held IS 'What wallets hold for clients whose keys have signed for this proof.';
+COMMENT ON COLUMN reserves.own_funds IS 'The total of the house accounts, which is not a part of owed.';
+COMMENT ON COLUMN reserves.held IS 'What wallets hold whose keys have signed for this proof.';
 COMMENT ON COLUMN reserves.unproven IS 'What wallets hold whose keys have not signed.';
 COMMENT ON COLUMN reserves.frozen IS 'The part of held and unproven that the token''s issuer has frozen.';
 COMMENT ON COLUMN reserves.root IS 'The hash to which every client''s file leads.';

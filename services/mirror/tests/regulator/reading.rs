@@ -20,8 +20,10 @@ use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
 /// The views of docs/audit/regulator.sql, but for the one that says how old the data is.
-const VIEWS: [&str; 8] = [
+const VIEWS: [&str; 10] = [
     "positions",
+    "own_funds",
+    "coverage",
     "movements",
     "segregation",
     "reconciliation",
@@ -130,6 +132,23 @@ fn a_book_transfer_changes_positions_and_is_among_the_movements() {
     assert_eq!(mirror.asks(owed, &[]), ["300", "699700", "amount"]);
     let booked = "SELECT kind, amount, approvals_given FROM movements WHERE kind LIKE 'booked%'";
     assert_eq!(mirror.asks(booked, &[])[..2], ["booked_in,300,2", "booked_out,300,2"]);
+}
+
+#[test]
+fn own_funds_are_apart_from_what_clients_are_owed() {
+    let mut ledger = scenario::sample();
+    scenario::move_to_house(&mut ledger, 200_000);
+    let mirror = Mirror::supervising(ledger.entries);
+    let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
+    assert_eq!(exit_code, 0, "{output}");
+    let in_ltc =
+        |query: &str| mirror.asks(&format!("{query} WHERE asset = 'litecoin-regtest/ltc'"), &[]);
+    assert_eq!(in_ltc("SELECT amount FROM positions"), ["500000", "amount"]);
+    assert_eq!(in_ltc("SELECT amount FROM own_funds"), ["200000", "amount"]);
+    let coverage = in_ltc("SELECT owed, own_funds, held, ratio FROM coverage");
+    assert_eq!(coverage[0], "500000,200000,700000,1.4000");
+    let moved = mirror.asks("SELECT kind, amount FROM movements WHERE account_kind = 'house'", &[]);
+    assert_eq!(moved, ["booked_in,200000", "kind,amount"]);
 }
 
 #[test]

@@ -110,7 +110,7 @@ prepare_accounting() {
   key=$(on exchange 'openssl genpkey -algorithm ed25519 -out accounting.pem; openssl pkey -in accounting.pem -pubout -outform DER | tail -c 32 | od -An -vtx1' | tr -d ' \n')
   on anna 'cat .config/strongroom-anna/token' | on exchange 'cat >token; printf "strongroom:%s" "$(cat compliance/node.password)" >node.login'
   for asset in "$network/ltc" ethereum-dev/eth; do
-    network=${asset%/*} make_wallet
+    network=${asset%/*} wallet_option=--house make_wallet
     assets+="${assets:+,}\"$asset\":{\"wallet\":\"$(printed wallet)\",\"own_account\":\"$(printed account)\"}"
     own_addresses+=("$(printed address)")
   done

@@ -5,9 +5,9 @@ use clap::{Parser, Subcommand};
 use strongroom_secrets::LogOutput;
 
 use crate::{
-    AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand,
-    ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo, enrollment_file,
-    explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
+    AccountCommand, AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand,
+    PsbtCommand, ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo,
+    enrollment_file, explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
     identity::IdentityCommand, invite::Invite, policy::PolicyCommand, rollback::LogCommand,
     user::UserCommand, wait_for,
 };
@@ -24,6 +24,8 @@ pub struct CliArguments {
 enum Command {
     /// Show a proposal, and sign your vote.
     Approve(Approve),
+    /// Open client accounts and house accounts.
+    Account(WithUserConfig<AccountCommand>),
     /// Create and replace wallets, ask for withdrawals, and export descriptors of multisig wallets.
     Wallet(WithUserConfig<WalletCommand>),
     /// Show what the institution's own Lightning node can pay, and open and close its channels.
@@ -83,6 +85,7 @@ impl Command {
         match self {
             Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
             Self::Approve(approve) => approve.run(stdout),
+            Self::Account(account) => account.command.run(&account.config, stdout),
             Self::Wallet(wallet) => wallet.command.run(&wallet.config, stdout),
             Self::Lightning(lightning) => lightning.command.run(&lightning.config, stdout),
             Self::Psbt(psbt) => psbt.command.run(&psbt.config, stdout),

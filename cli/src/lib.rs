@@ -27,6 +27,7 @@
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
 //! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `arguments.rs`.
 
+mod account;
 mod airgap;
 mod approve;
 mod arguments;
@@ -56,6 +57,7 @@ mod user;
 mod user_config;
 mod wallet;
 
+pub use account::{AccountCommand, AccountKindOption};
 pub use airgap::{AirgapCommand, AirgapExport};
 pub use approve::{Approve, CheckedApprovalMessage};
 pub use arguments::{CliArguments, log_warnings};

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{IfExists, write_durably};
 
-use crate::{CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
+use crate::{AccountKindOption, CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
 
 /// The number of signers that hold a key, unless the caller names them. With a fourth as witness, any one can be away.
 const DEFAULT_PARTICIPANTS: usize = 3;
@@ -32,6 +32,8 @@ pub struct WalletNew {
     /// The id of a signer that holds a share. Can be repeated. Default: the first three by their names.
     #[arg(long = "signer")]
     signers: Vec<SignerId>,
+    #[command(flatten)]
+    kind: AccountKindOption,
 }
 
 /// The key that `wallet new` has proposed. A file beside the configuration has it until the wallet has an address, so
@@ -67,7 +69,7 @@ impl WalletNew {
             let request = json!({ "network": network, "key": proposed.key });
             field(&server.post("/wallets", &request).await?, "/wallet")?
         };
-        let request = json!({ "asset": network.native_asset() });
+        let request = json!({ "asset": network.native_asset(), "kind": self.kind.get() });
         let account: AccountId = field(&server.post("/accounts", &request).await?, "/account")?;
         let request = json!({ "account": account });
         let given = server.post(&format!("/wallets/{wallet}/addresses"), &request).await?;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
+    account::AccountKind,
     key::{KeyScheme as Kept, Protocol},
     policy::{
         Approvals, GasStation, Label, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, Requirement,
@@ -175,8 +176,17 @@ impl Desk {
 
     /// Creates a wallet of this tier, an account and its deposit address.
     pub fn custody_in(&self, tier: Tier, key: String, network: Network) -> Custody {
+        self.custody_of(AccountKind::Client, tier, key, network)
+    }
+
+    /// Like [`Self::custody_with`], with a house account for the institution's own funds.
+    pub fn house_custody(&self, key: String, network: Network) -> Custody {
+        self.custody_of(AccountKind::House, Tier::Hot, key, network)
+    }
+
+    fn custody_of(&self, kind: AccountKind, tier: Tier, key: String, network: Network) -> Custody {
         let wallet = self.wallet(tier, &key, network);
-        let (account, address) = self.client_of(&wallet, network);
+        let (account, address) = self.client_of(kind, &wallet, network);
         Custody { network, key, wallet, account, address }
     }
 
@@ -207,12 +217,13 @@ impl Desk {
 
     /// Creates another client's account and address in the same wallet.
     pub fn neighbor(&self, custody: &Custody) -> Custody {
-        let (account, address) = self.client_of(&custody.wallet, custody.network);
+        let (account, address) =
+            self.client_of(AccountKind::Client, &custody.wallet, custody.network);
         Custody { account, address, ..custody.clone() }
     }
 
-    fn client_of(&self, wallet: &str, network: Network) -> (String, String) {
-        let request = json!({"asset": network.native_asset().to_string()});
+    fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
+        let request = json!({"asset": network.native_asset().to_string(), "kind": kind});
         let account = text(&self.initiator().post("/accounts", &request).ok(), "account");
         let address = self.address(wallet, &account, network);
         (account, address)
@@ -371,7 +382,9 @@ impl Desk {
     /// Creates an account for the same client in a token. Tokens that arrive at the client's
     /// address are credited to it.
     pub fn in_token(&self, custody: &Custody, token: Asset) -> Custody {
-        let request = json!({"client": self.client_id(custody), "asset": token.to_string()});
+        let owner = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
+        let owner = &owner["account"];
+        let request = json!({"client": owner["client"], "kind": owner["kind"], "asset": token});
         let account = text(&self.initiator().post("/accounts", &request).ok(), "account");
         Custody { account, ..custody.clone() }
     }
@@ -448,7 +461,8 @@ impl Deployment {
     /// the institution's own account at a Bitcoin wallet, which has enough to cover all that the node can receive.
     pub fn lightning_custodies(&mut self) -> [Custody; 2] {
         let network = LightningNetwork::NETWORK;
-        let cover = self.desk.custody(network.native_asset().network());
+        let on_chain = network.native_asset().network();
+        let cover = self.desk.house_custody(self.desk.key(on_chain), on_chain);
         self.deposit(&cover, LightningNetwork::CAPACITY);
         let funding = self.gate().funding.clone();
         self.desk.keep_node(&cover, &funding, &self.networks.lightning().router.id());

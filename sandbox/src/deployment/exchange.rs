@@ -57,10 +57,11 @@ impl Exchange {
         // This comes first, so that the compliance server has read it before the example begins.
         let key_file = strongroom.root.join("users").join("accounting.pem");
         let service_account = enroll_accounting(desk, &key_file);
-        let litecoin = desk.custody(Network::LITECOIN_REGTEST);
+        let litecoin =
+            desk.house_custody(desk.key(Network::LITECOIN_REGTEST), Network::LITECOIN_REGTEST);
         // Only an MPC key has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
-        let ether = desk.custody_with(ether_key, Network::ETHEREUM_DEV);
+        let ether = desk.house_custody(ether_key, Network::ETHEREUM_DEV);
         // With this money, no withdrawal waits until clients' deposits have moved to the wallet's omnibus address.
         for (own_funds, amount) in [(&litecoin, 5 * LITECOIN), (&ether, 2 * MAX_ETHER_A_DAY)] {
             let symbol = own_funds.network.symbol();

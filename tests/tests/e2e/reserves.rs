@@ -31,6 +31,30 @@ fn nothing_published_shows_an_address(published: &Path) {
     }
 }
 
+/// The owner of a house account gets a file that fails, with open and with hidden totals.
+fn the_file_of_a_house_account_fails(strongroom: &Deployment, published: &Path, owner: &str) {
+    let last_byte = &owner[owner.len() - 2..];
+    let file = shown(&published.with_file_name(format!("clients/{last_byte}/{owner}.jsonl")));
+    let (code, report) = strongroom.desk.replay(&["reserves", &file]);
+    assert!(code != 0 && report.contains("house account"), "{report}");
+}
+
+fn check_in_browser(strongroom: &Deployment, directory: &Path, file: &str) {
+    let browser = Browser::open(Window::DESK);
+    browser.goto(&format!("file://{}", shown(&directory.join("check.html"))));
+    // A file without balances, as if the institution had left this client out.
+    let text = std::fs::read_to_string(file).unwrap();
+    let empty = strongroom.root.join("empty.jsonl");
+    std::fs::write(&empty, text.lines().next().unwrap()).unwrap();
+    browser.await_shown("#client-file").write(&shown(&empty));
+    browser.await_text("#client-result", "it has no balance of yours");
+    browser.await_shown("#client-file").write(file);
+    browser.await_text("#client-result", "Your balances are in the totals");
+    browser.await_shown("#client-expected").write("bitcoin/btc=0.5");
+    browser.await_text("#client-result", "the liabilities include 0 for you");
+    browser.close(&[]);
+}
+
 #[test]
 fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -44,10 +68,17 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
             strongroom.deposit_token(&coins, &contract, 250_000_000);
         }
     }
+    let house = json!({ "asset": "ethereum-dev/eth", "kind": "house" });
+    let house = strongroom.desk.initiator().post("/accounts", &house).ok();
     let (directory, file) = strongroom.prove_reserves();
     let (published, own) = strongroom.hide_reserves();
     for directory in [&directory, &published] {
         nothing_published_shows_an_address(directory);
+        the_file_of_a_house_account_fails(
+            &strongroom,
+            directory,
+            house["client"].as_str().unwrap(),
+        );
     }
     let policy = strongroom.root.join("policy");
     let auditor = strongroom.desk.auditor();
@@ -68,19 +99,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let client = ["reserves", &file, "--receipt", &receipt, "--witnesses", &policy];
     let (code, report) = strongroom.desk.replay(&client);
     assert_eq!(code, 0, "{report}");
-    let browser = Browser::open(Window::DESK);
-    browser.goto(&format!("file://{}", shown(&directory.join("check.html"))));
-    // A file without balances, as if the institution had left this client out.
-    let text = std::fs::read_to_string(&file).unwrap();
-    let empty = strongroom.root.join("empty.jsonl");
-    std::fs::write(&empty, text.lines().next().unwrap()).unwrap();
-    browser.await_shown("#client-file").write(&shown(&empty));
-    browser.await_text("#client-result", "it has no balance of yours");
-    browser.await_shown("#client-file").write(&file);
-    browser.await_text("#client-result", "Your balances are in the totals");
-    browser.await_shown("#client-expected").write("bitcoin/btc=0.5");
-    browser.await_text("#client-result", "the liabilities include 0 for you");
-    browser.close(&[]);
+    check_in_browser(&strongroom, &directory, &file);
 
     let log = shown(&strongroom.log_file());
     let secret = strongroom.root.join("reserves.secret");

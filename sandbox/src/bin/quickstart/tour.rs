@@ -160,7 +160,7 @@ fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
     let contract = strongroom.networks.ethereum.deploy(COIN);
     desk.admit(token, &format!("erc20:{contract}"));
     let network = earlier.custody.network;
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let house = desk.house_custody(desk.key_of(Protocol::Dkls23Secp256k1), network);
     desk.label_wallet(&house, "Hot tokens");
     desk.label_client(&house, "Own funds");
     strongroom.deposit(&house, amounts(network).0);

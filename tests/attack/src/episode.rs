@@ -44,6 +44,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("meddle with a transfer", 5, Heist::meddle_with_any),
     ("deposit", 4, Heist::deposit_anywhere),
     ("derive an address", 3, Heist::derive),
+    ("open accounts of either kind", 2, Heist::open_accounts),
     ("undo a deposit", 1, Heist::undo_deposit),
     ("book", 2, Heist::book),
     ("move", 4, Heist::move_often),

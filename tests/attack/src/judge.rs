@@ -69,6 +69,8 @@ pub(crate) struct Judge {
     pub(crate) stolen_key: Option<String>,
     /// Each freeze that most witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
+    /// The kind that each account and client had when every signer first accepted it.
+    pub(crate) is_house: BTreeMap<String, bool>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
 }
 

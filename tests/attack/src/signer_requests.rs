@@ -204,6 +204,7 @@ impl Heist {
         // Only a log that every signer follows is certain to contain all withdrawals that were signed.
         if witnesses.len() == self.hosts.len() {
             self.report_balances();
+            self.report_accounts();
         }
         witnesses.len()
     }

@@ -67,6 +67,15 @@ fn a_sibling_wallet_opens_no_way_to_steal() {
 }
 
 #[test]
+fn no_client_gets_accounts_of_both_kinds() {
+    let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "either kind", "--actions", "100"]].concat());
+    for expected in ["account of either kind: written", "account_state", "forced events"] {
+        assert!(report.contains(expected), "no {expected}:\n{report}");
+    }
+}
+
+#[test]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {
@@ -87,6 +96,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
         ("fees", include_str!("../src/fees.rs")),
         ("reading", include_str!("../src/reading.rs")),
         ("screen", include_str!("../src/screen.rs")),
+        ("segregation", include_str!("../src/segregation.rs")),
         ("solvency", include_str!("../src/solvency.rs")),
     ];
     for (_, code) in independent {

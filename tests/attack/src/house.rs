@@ -1,0 +1,61 @@
+//! House accounts. The attacker tries to give a client accounts of both kinds, or to change an account's kind, so that
+//! a client's funds drop out of the liabilities.
+
+use strongroom_domain::{AccountId, ClientId, Command, account::AccountKind};
+
+use crate::{
+    heist::Heist,
+    segregation::ListedAccount,
+    stage::{ACCOUNTS, INITIATOR, client_of},
+};
+
+impl Heist {
+    /// Opens new and existing accounts, of either kind and for any client.
+    pub(crate) fn open_accounts(&mut self) -> Option<()> {
+        let stranger = ClientId(self.new_id());
+        for _ in 0..6 {
+            let known = self.pick(ACCOUNTS)?;
+            let client = self.pick([client_of(known), stranger])?;
+            let asset = self.pick(self.cast.assets())?;
+            let account = if !asset.is_native() {
+                AccountId::derive(client, asset)
+            } else if self.one_in(4) {
+                known
+            } else {
+                AccountId(self.new_id())
+            };
+            let open =
+                |kind| Command::OpenAccount { account, client, asset, kind, user: INITIATOR };
+            let kind = self.pick(AccountKind::ALL)?;
+            if self.one_in(4) {
+                // The command requests a house account, and the event may have another kind.
+                self.force(&open(kind), open(AccountKind::House));
+            } else {
+                self.lie("account of either kind", open(kind));
+            }
+        }
+        self.witness();
+        Some(())
+    }
+
+    /// Tells the judge the accounts and the liabilities of the current log.
+    pub(crate) fn report_accounts(&mut self) {
+        let log = self.log();
+        let accounts = log.state.accounts.iter().filter_map(|(id, account)| {
+            let account = account.active().ok()?;
+            Some(ListedAccount {
+                id: id.to_string(),
+                client: account.client.to_string(),
+                asset: account.asset.to_string(),
+                is_house: account.kind == AccountKind::House,
+                total: account.total.units(),
+            })
+        });
+        let accounts: Vec<_> = accounts.collect();
+        let owed = log.state.reserves.owed().into_iter();
+        let liabilities = owed.map(|(asset, owed)| (asset.to_string(), owed.units())).collect();
+        if let Err(theft) = self.past.judge.check_segregation(&accounts, &liabilities) {
+            self.theft.get_or_insert(theft);
+        }
+    }
+}

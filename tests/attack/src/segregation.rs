@@ -1,0 +1,37 @@
+//! The judge's check that client funds and the institution's own stay apart. It shares no code with the product.
+
+use std::collections::BTreeMap;
+
+use crate::judge::{Judge, Theft, require};
+
+/// An account in a log that every signer has accepted.
+pub(crate) struct ListedAccount {
+    pub(crate) id: String,
+    pub(crate) client: String,
+    pub(crate) asset: String,
+    pub(crate) is_house: bool,
+    pub(crate) total: u128,
+}
+
+impl Judge {
+    /// Checks that no account or client has another kind than when the judge first heard of it, and that the log's
+    /// `liabilities` in each asset are the sum of the client accounts.
+    pub(crate) fn check_segregation(
+        &mut self,
+        accounts: &[ListedAccount],
+        liabilities: &BTreeMap<String, u128>,
+    ) -> Result<(), Theft> {
+        let mut owed = BTreeMap::<String, u128>::new();
+        for account in accounts {
+            for name in [format!("account {}", account.id), format!("client {}", account.client)] {
+                let was_house = *self.is_house.entry(name.clone()).or_insert(account.is_house);
+                require(was_house == account.is_house, "two-kinds", name)?;
+            }
+            if !account.is_house && account.total > 0 {
+                let sum = owed.entry(account.asset.clone()).or_default();
+                *sum = sum.saturating_add(account.total);
+            }
+        }
+        require(owed == *liabilities, "false-liabilities", format!("{liabilities:?} for {owed:?}"))
+    }
+}

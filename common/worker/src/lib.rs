@@ -333,6 +333,8 @@ impl Worker {
 
     /// Wakes items whenever `counter` changes.
     pub fn wake_on(&mut self, mut counter: watch::Receiver<u64>, wakeup: Wakeup) {
+        // Jobs that were started earlier would otherwise miss a change from before this call.
+        counter.mark_changed();
         let handle = self.handle();
         self.jobs.spawn(async move {
             let mut stop = handle.0.stop.subscribe();

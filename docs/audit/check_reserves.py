@@ -83,7 +83,7 @@ for asset, expected in arguments.expect:
     owed == expected or sys.exit(f"you expect {expected:f} {asset}, but the liabilities include {owed:f} for you; "
                                  "if your statement of that time agrees with you, tell the auditor")
 
-lines = (text(t["asset"]) + bytes([t["depth"]]) + units(t["owed"]) + fixed(t["root"]) for t in head["assets"])
+lines = (text(t["asset"]) + bytes([t["decimals"], t["depth"]]) + units(t["owed"]) + fixed(t["root"]) for t in head["assets"])
 root = tagged(b"epoch", tagged(b"assets", b"".join(lines)) + fixed(head["reserves"])).hex()
 if arguments.receipt:
     extra = next(line for line in open(arguments.receipt) if line.startswith("extra "))

@@ -129,6 +129,7 @@ FROM projections.balances b
     (b.custody ->> 'debits')::numeric - (b.custody ->> 'credits')::numeric AS held) s
   CROSS JOIN log.moment m;
 COMMENT ON VIEW coverage IS 'By asset and according to the log: what clients are owed, the institution''s own funds, and what wallets hold for both.';
+COMMENT ON COLUMN coverage.own_funds IS 'The house accounts, before network fees and overdrafts that the institution has borne. Net own funds are held less owed.';
 COMMENT ON COLUMN coverage.ratio IS 'held divided by owed. Own funds raise it above 1. Empty if clients are owed nothing.';
 
 CREATE VIEW movements AS
@@ -202,7 +203,7 @@ FROM projections.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, 
 COMMENT ON VIEW reserves IS 'Proofs of reserves by asset. `strongroom-replay reserves --epoch` derives one again.';
 COMMENT ON COLUMN reserves.own_funds IS 'The total of the house accounts, which is not a part of owed.';
 COMMENT ON COLUMN reserves.held IS 'What wallets hold whose keys have signed for this proof.';
-COMMENT ON COLUMN reserves.unproven IS 'What wallets hold whose keys have not signed.';
+COMMENT ON COLUMN reserves.unproven IS 'What is not counted: wallets whose keys have not signed, and Lightning nodes.';
 COMMENT ON COLUMN reserves.frozen IS 'The part of held and unproven that the token''s issuer has frozen.';
 COMMENT ON COLUMN reserves.root IS 'The hash to which every client''s file leads.';
 COMMENT ON COLUMN reserves.confirmed_by IS 'Auditors and regulators who have derived it again from the log.';

@@ -138,7 +138,7 @@ pub struct Total {
     pub house: Amount,
     /// The reserves in wallets whose keys have signed. Never more than the log records.
     pub held: Amount,
-    /// The reserves in wallets whose keys have not signed, so that control of them is unproven.
+    /// The reserves that don't count: in wallets whose keys have not signed, and in Lightning nodes.
     pub unproven: Amount,
     /// The part of `held` and `unproven` that the token's issuer has frozen, and that can't be paid out.
     #[serde(default, skip_serializing_if = "super::is_zero")]

@@ -361,9 +361,11 @@ impl Epoch {
             totals.entry(*asset).or_default().house = *house;
         }
         for reserve in self.wallets.values() {
+            // No chain or observer shows a Lightning node's balance, so the server could invent it.
+            let counts = reserve.is_proven() && !reserve.network.has_own_node();
             for held in &reserve.assets {
                 let total = totals.entry(held.asset).or_default();
-                let sum = if reserve.is_proven() { &mut total.held } else { &mut total.unproven };
+                let sum = if counts { &mut total.held } else { &mut total.unproven };
                 *sum = sum.checked_add(held.held())?;
                 total.frozen = total.frozen.checked_add(held.frozen.min(held.held()))?;
             }

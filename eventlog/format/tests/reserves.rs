@@ -97,6 +97,14 @@ fn a_client_proof_yields_the_epoch_root() {
 }
 
 #[test]
+fn the_epoch_root_binds_the_decimals() {
+    let mut assets = golden().0.assets;
+    let root = liabilities_root(&assets);
+    assets[0].decimals -= 1;
+    assert_ne!(liabilities_root(&assets), root);
+}
+
+#[test]
 fn a_tree_matches_the_golden_file() {
     let (header, mut claims) = golden();
     for ((asset, decimals, owed), root) in golden_claims().into_iter().zip(&header.assets) {

@@ -8,7 +8,7 @@ pub static RESERVES: Projection = Projection {
     name: "reserves",
     row: "reserve_epoch",
     description: "Proofs of reserves. Each counts what all clients were owed at one entry of the \
-                  log, and what wallets held for them.",
+                  log, and what wallets held.",
     key: &["epoch"],
     owner: None,
     columns: &[
@@ -34,8 +34,8 @@ pub static RESERVES: Projection = Projection {
             "totals",
             r#"{"litecoin-regtest/ltc":{"owed":"5000","house":"300","held":"5300","unproven":"0"}}"#,
             "By asset, in its smallest unit: what clients are `owed`, the institution's own funds \
-             (`house`), what wallets `held`, and what wallets held whose keys haven't signed \
-             (`unproven`). `frozen`, if present, is the part of the last two that the token's \
+             (`house`), what wallets `held`, and what doesn't count because its keys haven't signed \
+             or it is on Lightning (`unproven`). `frozen`, if present, is the part of the last two that the token's \
              issuer has frozen.",
         )
         .optional(),

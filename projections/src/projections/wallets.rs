@@ -58,7 +58,7 @@ pub static WALLETS: Projection = Projection {
 pub static HOLDINGS: Projection = Projection {
     name: "holdings",
     row: "holding",
-    description: "What wallets hold for clients according to the books.",
+    description: "What wallets hold according to the books.",
     key: &["wallet", "asset"],
     owner: None,
     columns: &[

@@ -108,10 +108,13 @@ impl EpochFacts {
 }
 
 /// Returns the hash that commits to the trees of all assets. `trees` must be sorted by asset.
+///
+/// It covers the decimals, because signers can't look into the trees, and false decimals would make
+/// a fraction of a balance read like all of it.
 pub fn liabilities_root(trees: &[AssetRoot]) -> Digest {
     let add = |hasher: Sha256, tree: &AssetRoot| {
         add_text(hasher, &tree.asset)
-            .chain_update([tree.depth])
+            .chain_update([tree.decimals, tree.depth])
             .chain_update(tree.owed.to_be_bytes())
             .chain_update(tree.root.0)
     };

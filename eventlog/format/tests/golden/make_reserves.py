@@ -88,7 +88,8 @@ for asset, (decimals, owed) in CLAIMS.items():
     assets.append({"asset": asset, "decimals": decimals, "depth": depth, "owed": str(total), "root": root.hex()})
     claims.append(claim(asset, 1, owed[1], depth, levels, chunks))
 lines = b"".join(
-    text(of["asset"]) + bytes([of["depth"]]) + units(int(of["owed"])) + bytes.fromhex(of["root"]) for of in assets
+    text(of["asset"]) + bytes([of["decimals"], of["depth"]]) + units(int(of["owed"])) + bytes.fromhex(of["root"])
+    for of in assets
 )
 liabilities = tagged(b"assets", lines)
 head = {

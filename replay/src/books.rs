@@ -33,7 +33,7 @@ fn display_amount(state: &State, asset: Asset, amount: Amount) -> String {
 /// An account's name for humans, with its id.
 pub fn ledger_account(account: LedgerAccount) -> String {
     match account {
-        LedgerAccount::Client(id) => format!("client account {id}"),
+        LedgerAccount::Client(id) => format!("account {id}"),
         LedgerAccount::Custody(id) => format!("custody of wallet {id}"),
         LedgerAccount::Overdraft(id) => format!("overdraft of account {id}"),
         LedgerAccount::Fees(id) => format!("the institution's fees for wallet {id}"),

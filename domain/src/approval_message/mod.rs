@@ -211,6 +211,12 @@ pub(crate) fn house_mark(account: &ActiveAccount) -> Option<&'static str> {
     (account.kind == AccountKind::House).then_some(" (HOUSE ACCOUNT)")
 }
 
+/// Like [`house_mark`], for an account that pays the institution's costs, where a client account is
+/// the exception.
+pub(crate) fn cost_bearer_mark(account: &ActiveAccount) -> Option<&'static str> {
+    house_mark(account).or(Some(" (A CLIENT'S FUNDS, not a house account)"))
+}
+
 /// Renders an amount with its unit. The current policy suffices, because it lists every token that
 /// was ever admitted.
 pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> Phrase {

@@ -309,7 +309,10 @@ fn a_policys_approval_message_names_the_gas_station_account() {
     };
     ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
-    let pays = format!("account {account} of client {CLIENT} can pay any client's token fees");
+    let pays = format!(
+        "account {account} (A CLIENT'S FUNDS, not a house account) of client {CLIENT} can pay any \
+         client's token fees"
+    );
     assert!(text.contains(&pays), "{text}");
 }
 

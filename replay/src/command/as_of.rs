@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     RecordedEntry, State, Timestamp, TransferId,
+    account::AccountKind,
     governance::{ActiveGovernance, Cosignatures},
 };
 use strongroom_replay::{Fault, LogFinding, Verifier, ledger_account};
@@ -161,7 +162,8 @@ fn print_balances(verifier: &Verifier) {
         let Ok(active_account) = account.active() else { continue };
         let quantity = |amount| tokens.quantity(amount, active_account.asset);
         print_line(&format!(
-            "  {id} of client {} on {}: {}, locked {}, available {}, overdraft {}",
+            "  {id}{} of client {} on {}: {}, locked {}, available {}, overdraft {}",
+            if active_account.kind == AccountKind::House { " (house account)" } else { "" },
             active_account.client,
             active_account.asset.network(),
             quantity(active_account.total),

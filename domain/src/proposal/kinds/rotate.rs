@@ -7,6 +7,7 @@
 use super::{prelude::*, transfer::describe_fee_account};
 use crate::{
     WalletId,
+    approval_message::cost_bearer_mark,
     wallet::{self, ActiveWallet, Rotation, RotationApproved},
 };
 
@@ -55,7 +56,10 @@ impl ProposalAction for Rotation {
         let afterwards = "issues no new addresses; only what stays behind can be withdrawn, with \
                           approval; later deposits are forwarded";
         message
-            .field("Fee account:", describe_fee_account(state, names, fee_account))
+            .field(
+                "Fee account:",
+                describe_fee_account(state, names, fee_account, cost_bearer_mark),
+            )
             .field("Stays behind:", stays)
             .field("From then on:", phrase!("wallet {} {}", wallet, afterwards))
     }

@@ -6,8 +6,9 @@
 use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Reason, Timestamp, TransferId,
-    approval_message::house_mark, decision::holds, governance::ActiveGovernance, policy::Label,
-    proposal::Proposal, transfer::BatchWithdrawal, transfer::Command,
+    account::ActiveAccount, approval_message::house_mark, decision::holds,
+    governance::ActiveGovernance, policy::Label, proposal::Proposal, transfer::BatchWithdrawal,
+    transfer::Command,
 };
 
 /// A proposal to carry out a transfer, with the results of its policy evaluation.
@@ -142,19 +143,20 @@ fn token(state: &State, intent: &Intent) -> Option<Phrase> {
 /// Names the account that pays the network fee, unless it is the account that pays the amount.
 fn fee_payer(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
     (intent.fee_account != intent.account)
-        .then(|| describe_fee_account(state, names, intent.fee_account))
+        .then(|| describe_fee_account(state, names, intent.fee_account, house_mark))
 }
 
 pub(super) fn describe_fee_account(
     state: &State,
     names: LabelResolver<'_>,
     account: AccountId,
+    mark: fn(&ActiveAccount) -> Option<&'static str>,
 ) -> Phrase {
     let active_account = state.active_account(account).ok();
     let client = active_account.map(|active_account| {
         phrase!(" of client {}", names.id(LabelTarget::Client(active_account.client)))
     });
-    phrase!("account {}{}{}", account, active_account.and_then(house_mark), client)
+    phrase!("account {}{}{}", account, active_account.and_then(mark), client)
 }
 
 /// Says that a house account pays. This has a line of its own, because the console folds away the

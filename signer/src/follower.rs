@@ -415,8 +415,9 @@ impl Follower {
         } else {
             governance.witnessing.max_age_s
         };
+        // Otherwise the server could show the end of a halt to this signer alone.
         self.witness_progress.require_recent_witnesses(
-            position,
+            position.max(self.required_positions().last_halt_event()),
             governance.cosignatures(overlap),
             now,
             max_age_s,

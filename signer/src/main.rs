@@ -253,8 +253,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
     listener.run(&|body| {
         let response = signer.respond(body);
         // Exit after a failed write. The supervisor keeps restarting the signer until the disk has
-        // space.
-        if signer.check_writable().is_err() {
+        // space. But a restart would end a halt that couldn't be written.
+        if signer.check_writable().is_err() && signer.unrecorded_halts().is_empty() {
             listener.shutdown_handle().stop();
         }
         response

@@ -13,7 +13,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use strongroom_chains::proof_of_possession::{ProofOfPossessionError, check_proven};
 use strongroom_domain::{
-    Event, KeyId, RecordedEvent, State, Stream, TransferId, key::KeyEvent, reserves::ReservesEvent,
+    Event, KeyId, RecordedEvent, State, Stream, TransferId,
+    freeze::{FreezeEvent, HaltRecorded, Lifted},
+    key::KeyEvent,
+    reserves::ReservesEvent,
     transfer::TransferEvent,
 };
 
@@ -35,6 +38,8 @@ pub struct RequiredPositions {
     proven: BTreeMap<KeyId, u64>,
     /// The latest entry in which a proof of reserves fixes the client liabilities or the blocks.
     reserves: u64,
+    /// The latest entry that recorded or lifted an emergency halt.
+    halts: u64,
 }
 
 /// The positions that the rounds of a ceremony depend on.
@@ -64,6 +69,14 @@ impl RequiredPositions {
             recorded.event
         {
             self.reserves = position;
+        }
+        if let Event::Freeze(
+            FreezeEvent::HaltRecorded(HaltRecorded { freeze, .. })
+            | FreezeEvent::Lifted(Lifted { freeze, .. }),
+        ) = recorded.event
+            && freeze.is_halt()
+        {
+            self.halts = position;
         }
     }
 
@@ -182,6 +195,11 @@ impl RequiredPositions {
     /// Returns the position that a new proof of possession depends on.
     pub(crate) fn for_proof_of_possession(&self, id: KeyId) -> u64 {
         self.proofs.get(&id).copied().unwrap_or_default()
+    }
+
+    /// Returns the position of the latest entry that recorded or lifted an emergency halt.
+    pub(crate) const fn last_halt_event(&self) -> u64 {
+        self.halts
     }
 
     /// Returns the position that a key's signature in a proof of reserves depends on.

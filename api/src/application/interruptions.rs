@@ -63,11 +63,9 @@ impl Application {
                 .flat_map(|(id, key)| paying_wallets(key).map(move |wallet| (*id, wallet)))
                 .collect()
         });
-        let halted = self.0.parts.signers.unrecorded_halts();
         for (key, wallet) in wallets {
             // The signers are asked while the state isn't locked.
-            let mut able = self.0.parts.signers.able_signers(key);
-            able.retain(|signer| !halted.contains_key(signer));
+            let able = self.0.parts.signers.able_signers(key);
             interruptions
                 .extend(self.bus().read(|state| stopped_wallet(state, key, wallet, &able)));
         }

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -99,6 +99,14 @@ fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result
     let id = request.signed.halt.id(targets.log);
     // The server hears of it last, because a compromised one would use the time to get signatures.
     let failed = deliver_to_all(targets, &request, stdout)?;
+    let is_confirmed = failed.is_empty();
+    if is_confirmed {
+        stdout.text(&format!(
+            "Every signer in your configuration has stored halt {id}.\n\
+             Tell the custodians of air-gapped signers and external cosigners to sign nothing.\n\
+             To resume, a quorum must approve `strongroom halt lift {id}`.\n"
+        ))?;
+    }
     let signature = &request.signed.signature;
     let body = json!({ "signed_at": signed_at, "reason": reason, "signature": signature });
     let recorded = wait_for(async {
@@ -106,22 +114,19 @@ fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result
         let response = timeout(SERVER_TIMEOUT, server.post("/halts", &body)).await;
         response.context("it didn't respond")?
     });
-    match recorded {
+    // A long error of a compromised server could scroll the signers' results out of sight.
+    let excerpt = |error: anyhow::Error| format!("{:.160}", error.to_string().replace('\n', " "));
+    match recorded.map_err(excerpt) {
         Ok(_) => stdout.text("server: reports that it has recorded the halt\n")?,
-        Err(error) => stdout.text(&format!("server: has not recorded the halt: {error}\n"))?,
+        Err(error) => stdout.text(&format!("server: has not recorded the halt: {error:?}\n"))?,
     }
-    if !failed.is_empty() {
-        bail!(
-            "halt {id} is NOT confirmed by {}. Run `systemctl stop strongroom-signer` there, or cut \
-             the power",
-            failed.join(", ")
-        );
-    }
-    stdout.text(&format!(
-        "Every signer in your configuration has stored halt {id}.\n\
-         Tell the custodians of air-gapped signers and external cosigners to sign nothing.\n\
-         To resume, a quorum must approve `strongroom halt lift {id}`.\n"
-    ))
+    ensure!(
+        is_confirmed,
+        "halt {id} is NOT confirmed by {}. Run `systemctl stop strongroom-signer` there, or cut the \
+         power",
+        failed.join(", ")
+    );
+    Ok(())
 }
 
 fn drill(config: &UserConfig, stdout: &mut CliOutput<'_>) -> Result<()> {

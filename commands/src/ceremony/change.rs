@@ -42,10 +42,10 @@ impl Ceremonies {
         change: &ShareChange,
         tries: &mut ChangeRetries,
     ) -> Result<Next, StepError> {
-        // The time to wait for participants begins anew with each epoch, and after a restart of the
-        // server.
+        // The time to wait for participants begins anew with each epoch, after an emergency halt, and
+        // after a restart of the server.
         let started = match tries.epoch_start {
-            Some((epoch, started)) if epoch == change.epoch => started,
+            Some((epoch, started)) if epoch == change.epoch && !self.signers.is_halted() => started,
             _ => Instant::now(),
         };
         tries.epoch_start = Some((change.epoch, started));

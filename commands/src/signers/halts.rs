@@ -2,12 +2,26 @@
 
 use super::Signers;
 use std::collections::BTreeMap;
-use strongroom_domain::{FreezeId, SignerId, freeze::SignedHalt};
+use strongroom_domain::{FreezeId, Reason, SignerId, freeze::SignedHalt, reasons};
 
 /// The most halts that are kept from one report, because a malicious signer can invent them.
 pub(super) const MAX_REPORTED_HALTS: usize = 64;
 
 impl Signers {
+    /// Whether a halt is in force, in the log or on any signer.
+    pub fn is_halted(&self) -> bool {
+        self.0.bus.read(|state| state.freezes.halts().next().is_some())
+            || !self.unrecorded_halts().is_empty()
+    }
+
+    /// Returns the signers that a halt stops although the log lacks it, and why.
+    pub(super) fn halted_signers(&self) -> BTreeMap<SignerId, Reason> {
+        let halted = self.unrecorded_halts().into_iter().filter_map(|(signer, halts)| {
+            Some((signer, reasons::emergency_halt_in_force(*halts.keys().next()?)))
+        });
+        halted.collect()
+    }
+
     /// Returns the halts in each signer's last report that the log lacks, by ID. Their signatures
     /// are not verified. Signers without such a halt are omitted.
     pub fn unrecorded_halts(&self) -> BTreeMap<SignerId, BTreeMap<FreezeId, SignedHalt>> {

@@ -83,8 +83,9 @@ impl Signers {
     pub fn able_signers(&self, key: KeyId) -> BTreeSet<SignerId> {
         let mut able_signers = self.connected_signers();
         able_signers.extend(self.offline());
-        let not_admitted = self.not_admitted();
-        able_signers.retain(|signer| !not_admitted.contains_key(signer));
+        let (not_admitted, halted) = (self.not_admitted(), self.halted_signers());
+        able_signers
+            .retain(|signer| !not_admitted.contains_key(signer) && !halted.contains_key(signer));
         let unusable_keys = self.lock_unusable_keys();
         able_signers.retain(|signer| !unusable_keys.contains_key(&(*signer, key)));
         able_signers
@@ -95,7 +96,8 @@ impl Signers {
         let unusable_keys =
             self.unusable_keys().into_iter().filter(|((_, sick_key), _)| *sick_key == key);
         let unusable_keys = unusable_keys.map(|((signer, _), reason)| (signer, reason));
-        unusable_keys.chain(self.not_admitted()).chain(self.disconnected_signers()).collect()
+        let barred = self.not_admitted().into_iter().chain(self.halted_signers());
+        unusable_keys.chain(barred).chain(self.disconnected_signers()).collect()
     }
 
     /// Returns the signers that can't use a key, and why.

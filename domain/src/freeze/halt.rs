@@ -102,6 +102,11 @@ impl HaltKeys {
         self.by_officer.is_empty()
     }
 
+    /// Whether `user` is a security officer with a key that can sign a halt.
+    pub fn has_officer(&self, user: UserId) -> bool {
+        self.by_officer.contains_key(&user)
+    }
+
     /// Verifies a halt, and returns its ID.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Emergency halts: requests from the halt port, and the check that stops every use of a key.
 //!
-//! A compromised server can keep the follower locked, or stop it with an invalid entry. So this
-//! module never touches the follower. It reads [`HaltView`], a small copy of the log's state that is
+//! A compromised server can keep the follower locked, or stop it with an invalid entry. So the
+//! halt port never touches the follower. It reads [`HaltView`], a small copy of the log's state that is
 //! refreshed whenever entries are applied.
 
 use std::{
@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 
 use super::Signer;
-use crate::signing_history::StoredHalt;
+use crate::{follower::Follower, signing_history::StoredHalt};
 
 /// What the verified log says about halts.
 #[derive(Default)]
@@ -91,8 +91,20 @@ impl Signer {
         }
     }
 
+    /// Refuses to cosign a tree of `size` entries that hides a halt in force. Signers that missed the
+    /// halt then run out of recent cosignatures, and stop too.
+    pub(super) fn require_halts_covered(
+        &self,
+        follower: &Follower,
+        size: u64,
+    ) -> Result<(), Refusal> {
+        let is_covered = self.unrecorded_halts().is_empty()
+            && size >= follower.required_positions().last_halt_event();
+        if is_covered { Ok(()) } else { self.require_not_halted() }
+    }
+
     /// Returns the halts that the server has yet to record.
-    pub(super) fn unrecorded_halts(&self) -> Vec<SignedHalt> {
+    pub fn unrecorded_halts(&self) -> Vec<SignedHalt> {
         let mut in_force = self.stored_halts_in_force();
         let view = self.halt_view();
         in_force.retain(|stored| !view.recorded.contains(&stored.id));

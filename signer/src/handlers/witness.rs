@@ -55,6 +55,7 @@ impl Signer {
             Err(error) => return Err(invalid_checkpoint(error).into()),
         };
         require_own_tree(&follower, accepted.head())?;
+        self.require_halts_covered(&follower, accepted.head().size)?;
         let name = governance.witness_name(self.id);
         drop(follower);
         let key = self
@@ -99,7 +100,9 @@ impl Signer {
         // waiting periods may have begun earlier than it assumed.
         let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
         let is_earlier = follower.prove(mark);
-        self.destroy_old_shares(&follower);
+        if self.require_not_halted().is_ok() {
+            self.destroy_old_shares(&follower);
+        }
         drop(follower);
         if is_earlier {
             self.signing_history.record_mark(mark)?;

@@ -6,10 +6,7 @@
 //! [`Unfreeze`](super::Unfreeze) lifts.
 
 use super::prelude::*;
-use crate::{
-    LogId,
-    freeze::{FreezeEvent, HaltRecorded, Lifted, SignedHalt},
-};
+use crate::freeze::{FreezeEvent, HaltKeys, HaltRecorded, Lifted, SignedHalt};
 use std::collections::BTreeMap;
 
 /// A proposal to record and lift halts whose signatures are not verified. It holds each halt
@@ -61,17 +58,21 @@ impl ProposalAction for LiftUnrecordedHalts {
 
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
         let Ok(governance) = state.governance.in_force() else { return Message::default() };
+        let keys = HaltKeys::new(governance);
         Message::default()
             .line("LIFT EMERGENCY HALTS that the log has not recorded, so that signers sign again")
             .line("WARNING: a compromised server may be hiding them. Ask each officer why.")
-            .and(self.halts.iter().map(|signed| describe(governance.log, signed)).collect())
+            .and(self.halts.iter().map(|signed| describe(&keys, signed)).collect())
     }
 }
 
-fn describe(log: LogId, SignedHalt { halt, signature }: &SignedHalt) -> Message {
+fn describe(keys: &HaltKeys, SignedHalt { halt, signature }: &SignedHalt) -> Message {
+    // The signature can't tell: the server can replace it without changing the halt's ID.
+    let suspicious = "this officer can still halt, so an honest server could record this halt";
     Message::default()
-        .field("Halt:", halt.id(log))
+        .field("Halt:", halt.id(keys.log))
         .field("Set by:", phrase!("officer {}", halt.officer))
+        .fields("SUSPICIOUS:", keys.has_officer(halt.officer).then_some(suspicious))
         .field("Signed at:", halt.signed_at)
         .field("Because:", &halt.reason)
         .field("Signature:", phrase!("{}, not verified", signature))

@@ -89,7 +89,10 @@ impl Application {
     ) -> Result<T, ApiError> {
         let ordered = subject.proposal_id();
         let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
-        let expires_at = self.expiry(expires_in_s);
+        let longest_s = self.bus().read(|state| {
+            state.governance.in_force().ok().map(|active| active.proposal_lifetime_s(&subject))
+        });
+        let expires_at = self.expiry(expires_in_s.or(longest_s));
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let result = self.respond(caller, idempotency, command, response).await;

@@ -104,6 +104,13 @@ pub enum LoadShedding {
     NeverRefused,
 }
 
+/// Whether suspended users may use an operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum SuspendedAccess {
+    Denied,
+    Allowed,
+}
+
 /// Who may use an operation, and how.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Permission {
@@ -111,7 +118,7 @@ pub struct Permission {
     changes: bool,
     needs_step_up: bool,
     concerns_one_client: bool,
-    admits_suspended: bool,
+    suspended: SuspendedAccess,
     pub load: LoadShedding,
 }
 
@@ -122,7 +129,7 @@ impl Permission {
             changes: false,
             needs_step_up: false,
             concerns_one_client: false,
-            admits_suspended: false,
+            suspended: SuspendedAccess::Denied,
             load: LoadShedding::MayBeRefused,
         }
     }
@@ -170,7 +177,7 @@ impl Permission {
     /// Suspended users may use it, because recovery proposals need it.
     #[must_use]
     pub const fn while_suspended(self) -> Self {
-        Self { admits_suspended: true, ..self }
+        Self { suspended: SuspendedAccess::Allowed, ..self }
     }
 
     #[must_use]
@@ -235,7 +242,8 @@ impl Authorization {
         // A guest may use only operations that viewers may use, too, because viewers change nothing.
         let is_guest = caller.via == Credential::Guest;
         (permission.who != Who::Sessions || in_session)
-            && (caller.suspended_roles.is_none() || permission.admits_suspended)
+            && (caller.suspended_roles.is_none()
+                || permission.suspended == SuspendedAccess::Allowed)
             && permission.admits_roles(caller.suspended_roles.as_ref().unwrap_or(&caller.roles))
             && (!is_guest || permission.admits_roles(&BTreeSet::from([Role::Viewer])))
             && is_in_scope

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_domain::{
-    Digest, State, Timestamp, UserId,
+    Digest, Refusal, State, Timestamp, UserId,
     governance::{Role, ServiceAccount},
 };
 
@@ -14,7 +14,7 @@ use crate::caller::Caller;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Standing {
     pub(super) is_suspended: bool,
-    /// Whether the user was suspended after the credential was issued, even if that is over.
+    /// Whether the user was suspended or reinstated after the credential was issued.
     pub(super) predates_suspension: bool,
 }
 
@@ -56,11 +56,17 @@ impl GovernanceView {
         self.read(|state| Some(state.governance.in_force().ok()?.users.get(&user)?.roles.clone()))
     }
 
+    /// Keeps a thief from adding credentials that would outlast the user's suspension.
+    pub(super) fn check_not_suspended(&self, user: UserId) -> Result<(), Refusal> {
+        let check = |state: &State| Some(state.governance.in_force().ok()?.suspensions.check(user));
+        self.read(check).unwrap_or(Ok(()))
+    }
+
     /// Returns the standing of a credential that `user` got at `issued_at`.
     pub(super) fn standing(&self, user: UserId, issued_at: Timestamp) -> Standing {
         let standing = |state: &State| {
             let suspensions = &state.governance.in_force().ok()?.suspensions;
-            let predates_suspension = issued_at <= suspensions.last_imposed_at(user)?;
+            let predates_suspension = issued_at <= suspensions.last_changed_at(user)?;
             Some(Standing { is_suspended: suspensions.get(user).is_some(), predates_suspension })
         };
         self.read(standing).unwrap_or_default()

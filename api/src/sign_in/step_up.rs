@@ -99,6 +99,7 @@ impl SignIn {
     ) -> Result<Vec<String>, ApiError> {
         let user = current.session.user;
         let now = self.now();
+        self.governance.check_not_suspended(user)?;
         if !current.stepped_up(now) {
             return Err(ApiError::StepUpNeeded);
         }
@@ -132,6 +133,7 @@ impl SignIn {
     /// Also allows users who have just signed in with a recovery code, because they need a new passkey.
     fn require_recent_proof(&self, current: &CurrentSession) -> Result<(), ApiError> {
         let session = &current.session;
+        self.governance.check_not_suspended(session.user)?;
         let recovering = session.method == Method::RecoveryCode
             && self.now() < session.began_at.plus_seconds(STEP_UP_S);
         if recovering || current.stepped_up(self.now()) {

@@ -5,7 +5,7 @@
 
 use super::{
     DecisionResult,
-    proposal::{is_void, void},
+    proposal::{void, void_reason},
 };
 use crate::{
     ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
@@ -27,15 +27,15 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal
 /// Enacts an approved policy once its delay has elapsed.
 ///
 /// Voids the proposal instead if the policy has been superseded or is no longer valid, or, without
-/// waiting for the delay, if too few of its approvals still count.
+/// waiting for the delay, if too few of its approvals still count or a suspension blocks it.
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let (votes, policy) = policy_of(state, id)?;
     let Some(approved_at) = votes.approved_at else {
         return ErrorCode::PolicyDelay.refuse(reasons::policy_change_not_approved());
     };
     let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
-    if is_void(state, state.proposal(id)) {
-        return void(state, id, &reasons::approvers_no_longer_eligible());
+    if let Some(reason) = void_reason(state, state.proposal(id)) {
+        return void(state, id, &reason);
     }
     if now < in_force_at {
         return ErrorCode::PolicyDelay.refuse(reasons::policy_change_time_locked(in_force_at));

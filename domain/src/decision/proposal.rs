@@ -27,7 +27,8 @@ use uuid::Uuid;
 const MAX_OPEN_PROPOSALS: usize = 1_000;
 /// The maximum number of open policy proposals per user. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
-/// The maximum number of open recovery proposals per suspended user, who may be an attacker.
+/// The maximum number of open recovery proposals per user. Suspended approvers must find the
+/// genuine ones, and a thief or a hostile officer could bury them.
 const MAX_OPEN_RECOVERIES: usize = 5;
 
 /// The ID, initiator (a user or the server) and expiry of a proposal that is about to be opened.
@@ -59,7 +60,7 @@ pub(super) fn open(
     let lifetime_s = if let Subject::Transfer(transfer) = &opened.subject {
         state.transfer_lifetime_s(transfer.intent.wallet)?
     } else {
-        governance.policy.proposal_lifetime_s
+        governance.proposal_lifetime_s(&opened.subject)
     };
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
@@ -86,7 +87,7 @@ fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Resu
             .refuse(reasons::open_policy_proposal_limit_reached(initiator, MAX_OPEN_POLICIES));
     }
     let governance = state.governance.in_force()?;
-    if governance.suspensions.get(initiator).is_some()
+    if governance.is_recovery(subject)
         && count(&|subject| governance.is_recovery(subject)) >= MAX_OPEN_RECOVERIES
     {
         return ErrorCode::CountLimit
@@ -142,8 +143,8 @@ pub(super) fn record_vote(
     now: Timestamp,
 ) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
-    let (approver, vote) = verified.cast();
-    check_suspensions(state.governance.in_force()?, &votes.opened, approver, vote)?;
+    let (user, vote) = verified.cast();
+    check_suspensions(state.governance.in_force()?, &votes.opened, user, vote)?;
     let approvers = approvers(state, votes)?;
     let events =
         state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
@@ -172,12 +173,22 @@ fn check_suspensions(
     approver: UserId,
     vote: Vote,
 ) -> Result<(), Refusal> {
-    let Opened { subject, initiator, .. } = opened;
-    governance.check_may_act_on(approver, subject)?;
-    if vote == Vote::Approve && governance.check_may_act_on(*initiator, subject).is_err() {
-        return ErrorCode::UserSuspended.refuse(reasons::initiator_suspended(*initiator));
+    governance.check_may_act_on(approver, &opened.subject)?;
+    match blocking_suspension(governance, opened).filter(|_| vote == Vote::Approve) {
+        Some(reason) => ErrorCode::UserSuspended.refuse(reason),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// Returns why a suspension keeps a proposal from taking effect, whatever its votes.
+fn blocking_suspension(governance: &ActiveGovernance, opened: &Opened) -> Option<Reason> {
+    let Opened { subject, initiator, .. } = opened;
+    if governance.check_may_act_on(*initiator, subject).is_err() {
+        return Some(reasons::initiator_suspended(*initiator));
+    }
+    // Otherwise one officer could suspend the others to keep them from a veto.
+    let is_policy = matches!(subject, Subject::PolicyChange(_));
+    governance.suspended_officer().filter(|_| is_policy).map(reasons::officer_cannot_veto)
 }
 
 /// Returns the event that closes a proposal whose approved action has been carried out.
@@ -218,8 +229,8 @@ fn invalidated(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId>
 pub fn counted_voters(state: &State, id: ProposalId) -> Option<BTreeSet<UserId>> {
     let votes = state.proposal(id).votes()?;
     let invalidated = invalidated(state.governance.in_force().ok()?, votes);
-    let voters = votes.approvals.keys().chain(votes.rejections.keys());
-    Some(voters.filter(|user| !invalidated.contains(user)).copied().collect())
+    let users = votes.approvals.keys().chain(votes.rejections.keys());
+    Some(users.filter(|user| !invalidated.contains(user)).copied().collect())
 }
 
 /// Checks that `user` is eligible to approve the proposal at `now`. They may still lack an approval
@@ -261,18 +272,27 @@ fn required(state: &State, votes: &Votes) -> Option<Quorums> {
 /// Whether a proposal can no longer reach or keep its quorum, because users or their keys have
 /// changed since it was opened.
 ///
-/// An approved transfer or policy change needs its approvals to stay valid until it is carried out.
-/// Other approved proposals have already taken effect and are never void.
+/// An approved transfer or policy change needs its approvals to stay valid, and its initiator to
+/// stay active, until it is carried out. Other approved proposals have taken effect or begun to,
+/// like a key ceremony, and are never void.
 pub fn is_void(state: &State, proposal: &Proposal) -> bool {
-    let Some(votes) = proposal.votes() else { return false };
-    let Ok(approvers) = approvers(state, votes) else { return false };
-    let subject = &votes.opened.subject;
-    let takes_effect_later = matches!(subject, Subject::Transfer(_) | Subject::PolicyChange(_));
+    void_reason(state, proposal).is_some()
+}
+
+/// Returns why a proposal [is void](is_void).
+pub(super) fn void_reason(state: &State, proposal: &Proposal) -> Option<Reason> {
+    let votes = proposal.votes()?;
+    let approvers = approvers(state, votes).ok()?;
     if matches!(proposal, Proposal::Open(_)) {
-        !votes.can_be_approved(&approvers)
-    } else {
-        takes_effect_later && !votes.is_approved(&approvers)
+        return (!votes.can_be_approved(&approvers)).then(reasons::approvers_no_longer_eligible);
     }
+    if !matches!(votes.opened.subject, Subject::Transfer(_) | Subject::PolicyChange(_)) {
+        return None;
+    }
+    if !votes.is_approved(&approvers) {
+        return Some(reasons::approvers_no_longer_eligible());
+    }
+    blocking_suspension(state.governance.in_force().ok()?, &votes.opened)
 }
 
 /// Refuses votes of auto-approvers on anything but transfers and book transfers.
@@ -329,13 +349,10 @@ pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionRes
 /// change that it was for.
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
-    let is_void = is_void(state, state.proposal(id));
+    let reason = void_reason(state, state.proposal(id));
+    let is_void = reason.is_some();
     let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
-    let reason = if is_void {
-        reasons::approvers_no_longer_eligible()
-    } else {
-        reasons::not_approved_in_time()
-    };
+    let reason = reason.unwrap_or_else(reasons::not_approved_in_time);
     let action = votes.opened.subject.action();
     Ok(events.and(action.on_abort(state, Command::Expire, &reason)?))
 }

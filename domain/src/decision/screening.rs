@@ -185,8 +185,8 @@ fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
 
 /// Returns the newest result of `check` for a transfer, deposit or address.
 ///
-/// Returns `None` if that result came from a compliance server that is no longer enrolled, because
-/// it may have been compromised.
+/// Returns `None` if that result came from a compliance server that is suspended or no longer
+/// enrolled, because it may have been compromised.
 pub fn newest_result<'a>(
     state: &'a State,
     about: &ScreeningSubject,
@@ -194,7 +194,9 @@ pub fn newest_result<'a>(
 ) -> Option<&'a NewestResult> {
     let newest = state.screenings.get(&about.id())?.newest(check)?;
     let governance = state.governance.in_force().ok()?;
-    let counts = newest.service_account.is_none_or(|id| governance.compliance_server(id).is_some());
+    let counts = newest.service_account.is_none_or(|id| {
+        governance.compliance_server(id).is_some() && governance.suspensions.get(id).is_none()
+    });
     counts.then_some(newest)
 }
 

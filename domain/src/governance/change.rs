@@ -168,9 +168,7 @@ impl ActiveGovernance {
                 user.roles.clone_from(roles);
                 user.groups.clone_from(groups);
             }
-            UserChange::AddKey { user, key } => {
-                self.user(*user)?.approval_keys.push(key.clone());
-            }
+            UserChange::AddKey { user, key } => self.user(*user)?.approval_keys.push(key.clone()),
             UserChange::RemoveKey { user, key } => {
                 let keys = &mut self.user(*user)?.approval_keys;
                 if keys.extract_if(.., |approval_key| approval_key.public() == key).count() == 0 {

@@ -309,7 +309,7 @@ impl Aggregate for Governance {
                 governance.suspensions.impose(suspended, time);
             }
             (Some(governance), GovernanceEvent::UserReinstated(reinstated)) => {
-                governance.suspensions.lift(reinstated.user);
+                governance.suspensions.reinstate(reinstated.user, time);
             }
             (Some(governance), GovernanceEvent::SignersChanged(changed)) => {
                 governance.change_signers(&changed.change).map_err(|_| corrupt())?;

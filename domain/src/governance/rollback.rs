@@ -77,7 +77,8 @@ impl LogRolledBack {
         let quorums = governance.quorums(&governance.quorums.policy);
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
-            let user = governance.require_role(signature.user, Role::Approver)?;
+            // Suspended approvers count: no one can be reinstated until the log runs again.
+            let user = governance.enrolled_with(signature.user, Role::Approver)?;
             if !quorums.users().contains(&signature.user) || !agreed.insert(signature.user) {
                 return ErrorCode::ApproverNotInGroup
                     .refuse(reasons::rollback_approver_ineligible(signature.user));

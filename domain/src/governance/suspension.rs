@@ -12,7 +12,11 @@ use crate::{
     reasons,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long a proposal about users can stay open at least, in seconds. One officer can tighten the
+/// policy's lifetime to a minute, which would leave approvers no time to remove that officer.
+const MIN_USER_PROPOSAL_LIFETIME_S: u64 = 86_400;
 
 /// A suspension that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -25,11 +29,13 @@ pub struct Suspension {
     pub reason: String,
 }
 
-/// The suspensions in force, and when each user was last suspended.
+/// The suspensions in force, and what must be remembered of earlier ones.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Suspensions {
     active: BTreeMap<UserId, Suspension>,
-    last_imposed_at: BTreeMap<UserId, Timestamp>,
+    /// Never used again, because an open reinstatement may still name them.
+    lifted: BTreeSet<SuspensionId>,
+    last_changed_at: BTreeMap<UserId, Timestamp>,
 }
 
 impl Suspensions {
@@ -48,10 +54,10 @@ impl Suspensions {
         self.iter().find(|(_, suspension)| suspension.id == id)
     }
 
-    /// Returns when the user was last suspended, even if they have been reinstated since. Sessions
-    /// and API tokens from before then may be stolen.
-    pub fn last_imposed_at(&self, user: UserId) -> Option<Timestamp> {
-        self.last_imposed_at.get(&user).copied()
+    /// Returns when the user was last suspended or reinstated. Sessions and API tokens from before
+    /// then may be stolen.
+    pub fn last_changed_at(&self, user: UserId) -> Option<Timestamp> {
+        self.last_changed_at.get(&user).copied()
     }
 
     /// Checks that the user or service account is not suspended.
@@ -70,11 +76,16 @@ impl Suspensions {
         let UserSuspended { suspension: id, user, officer, reason } = suspended;
         let suspension = Suspension { id: *id, officer: *officer, reason: reason.clone() };
         self.active.insert(*user, suspension);
-        self.last_imposed_at.insert(*user, at);
+        self.last_changed_at.insert(*user, at);
+    }
+
+    pub(super) fn reinstate(&mut self, user: UserId, at: Timestamp) {
+        self.lift(user);
+        self.last_changed_at.insert(user, at);
     }
 
     pub(super) fn lift(&mut self, user: UserId) {
-        self.active.remove(&user);
+        self.lifted.extend(self.active.remove(&user).map(|suspension| suspension.id));
     }
 }
 
@@ -123,6 +134,19 @@ impl ActiveGovernance {
         checked.or_else(|refusal| if self.is_recovery(subject) { Ok(()) } else { Err(refusal) })
     }
 
+    /// Returns how long a proposal other than a transfer can stay open, in seconds.
+    pub fn proposal_lifetime_s(&self, subject: &Subject) -> u64 {
+        let is_about_users = matches!(subject, Subject::Users(_) | Subject::Reinstate(_));
+        let min_s = if is_about_users { MIN_USER_PROPOSAL_LIFETIME_S } else { 0 };
+        self.policy.proposal_lifetime_s.max(min_s)
+    }
+
+    /// Returns a security officer who is suspended, and so can't veto a policy change.
+    pub(crate) fn suspended_officer(&self) -> Option<UserId> {
+        let mut suspended = self.suspensions.iter().map(|(user, _)| user);
+        suspended.find(|user| self.enrolled_with(*user, Role::Officer).is_ok())
+    }
+
     /// Validates a new suspension.
     pub(super) fn check_suspension(&self, suspended: &UserSuspended) -> Result<(), Refusal> {
         let UserSuspended { suspension, user, officer, reason } = suspended;
@@ -134,7 +158,9 @@ impl ActiveGovernance {
         if self.suspensions.get(*user).is_some() {
             return ErrorCode::UserChange.refuse(reasons::user_already_suspended(*user));
         }
-        if self.suspensions.find(*suspension).is_some() {
+        if self.suspensions.find(*suspension).is_some()
+            || self.suspensions.lifted.contains(suspension)
+        {
             return ErrorCode::IdTaken.refuse(reasons::suspension_id_taken());
         }
         Ok(())

@@ -10,6 +10,12 @@ crate::define_reasons! {
     approvers_no_longer_eligible() =
         "too few of the request's approvers are still eligible to reach its quorum",
         next "Submit the request again";
+    initiator_suspended(user: UserId) =
+        "the request's initiator, {user}, is suspended",
+        next "Ask a quorum to reinstate them, or let another user submit the request";
+    officer_cannot_veto(user: UserId) =
+        "the policy can't change while security officer {user} is suspended, and so can't veto it",
+        next "Ask a quorum to reinstate or remove them first";
     vetoed_by_security_officer(user: UserId) = "security officer {user} vetoed the request";
     superseded_by_newer_policy() = "another policy took effect first";
     policy_no_longer_fits_governance() =

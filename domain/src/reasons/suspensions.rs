@@ -9,9 +9,6 @@ crate::define_reasons! {
         next "Ask a quorum to reinstate them";
     user_already_suspended(user: UserId) =
         "{user} is already suspended";
-    initiator_suspended(user: UserId) =
-        "this proposal can't be approved while its initiator, {user}, is suspended",
-        next "Ask a quorum to reinstate them, or let the proposal expire";
     suspension_id_taken() =
         "this ID belongs to another suspension";
     suspension_not_in_force(suspension: SuspensionId) =
@@ -19,6 +16,6 @@ crate::define_reasons! {
     reinstatement_empty() =
         "a reinstatement must name at least one suspension";
     recovery_proposal_limit_reached(user: UserId, limit: usize) =
-        "{user} is suspended and already has {limit} open recovery proposals",
+        "{user} already has {limit} open recovery proposals",
         next "Vote on one of those instead";
 }

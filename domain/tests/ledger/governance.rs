@@ -377,7 +377,7 @@ fn an_approval_key_belongs_to_one_user_whose_role_needs_it() {
         add(CAT, ApprovalKey::P256 { key: Bytes([vec![2], vec![0xff; 32]].concat()) }),
         wrong,
     );
-    refused(&ledger, add(OLA, passkey(1)), ErrorCode::GovernanceInvalid);
+    refused(&ledger, add(ADA, passkey(1)), ErrorCode::GovernanceInvalid);
     refused(&ledger, add(EVA, passkey(1)), ErrorCode::UserChange);
     refused(&ledger, UserChange::RemoveKey { user: CAT, key: point(1) }, ErrorCode::UserChange);
     let mut grouped = user(EVA, &[Role::Viewer], &["treasury"]);

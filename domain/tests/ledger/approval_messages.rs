@@ -25,8 +25,8 @@ use strongroom_domain::{
         Allowlist, Destination, MaxFee, OfflineSessionLimits, Policy, PolicyRule, RuleEffect, Scope,
     },
     proposal::{
-        CancelOnChain, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey, Subject,
-        Unfreeze,
+        CancelOnChain, ForeignTransaction, LiftUnrecordedHalts, ProveReserves, RaiseMaxFee,
+        Reinstate, ReleaseKey, Subject, Unfreeze,
     },
 };
 use uuid::Uuid;
@@ -224,6 +224,36 @@ fn the_approval_messages_for_releases_name_what_was_stopped() {
     );
     let key = ReleaseKey { key: FROST_KEY }.into();
     same_text("approve-release-key.v1.txt", &propose_and_render(&mut other, key));
+}
+
+#[test]
+fn the_messages_about_halts_and_suspensions_name_the_officer_and_the_reason() {
+    let start = TestLedger::with_officers();
+    let signed = start.signed_halt(OLA, "the server lies");
+    let id = signed.halt.id(LOG);
+    same_text("halt.v1.txt", &approval_message::halt(LOG, &signed.halt));
+    same_text("halt-drill.v1.txt", &approval_message::halt_drill(LOG, &signed.halt));
+    same_text("halt-receipt.v1.txt", &approval_message::halt_receipt(LOG, signer(1), id, false));
+    let cases: [(_, _, Subject); 3] = [
+        (
+            "lift-halt",
+            Some(Command::RecordHalt(signed.clone())),
+            Unfreeze { freezes: [id].into() }.into(),
+        ),
+        ("lift-unrecorded-halts", None, LiftUnrecordedHalts { halts: vec![signed] }.into()),
+        (
+            "reinstate",
+            Some(suspend(OLA, DAN)),
+            Reinstate { suspensions: [suspension_of(DAN)].into() }.into(),
+        ),
+    ];
+    for (name, before, subject) in cases {
+        let mut ledger = start.clone();
+        if let Some(command) = before {
+            ledger.run(command);
+        }
+        same_text(&format!("approve-{name}.v1.txt"), &propose_and_render(&mut ledger, subject));
+    }
 }
 
 #[test]

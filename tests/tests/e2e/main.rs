@@ -34,6 +34,8 @@ mod ecdsa;
 #[cfg(test)]
 mod ed25519;
 #[cfg(test)]
+mod emergencies;
+#[cfg(test)]
 mod evm;
 #[cfg(test)]
 mod exchange;

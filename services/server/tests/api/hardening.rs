@@ -22,7 +22,7 @@ fn check(config: &str) -> String {
 fn check_warns_about_each_weakening() {
     let home = ServerHome::new();
     let output = check(&home.server_config());
-    for subject in ["passphrase", "API tokens", "alerts", "controls"] {
+    for subject in ["emergency halt", "passphrase", "API tokens", "alerts", "controls"] {
         assert!(output.contains(&format!("warning  {subject}:")), "{subject}: {output}");
     }
     assert_eq!(output.matches("never expires").count(), USERS.len(), "{output}");

@@ -33,6 +33,7 @@ mod roles;
 mod security;
 mod sign_in;
 mod statements;
+mod suspensions;
 mod telling;
 mod terminal;
 mod transactions;

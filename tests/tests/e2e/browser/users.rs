@@ -54,6 +54,28 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     strongroom.audit_and_stop();
 }
 
+#[test]
+fn an_officer_suspends_an_approver_and_proposes_to_reinstate_them() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let institution = &strongroom.desk.institution;
+    let officer = Browser::open(Window::DESK);
+    let _device = officer.authenticator();
+    officer.accept_invitation(&strongroom, &strongroom.desk.invite(&institution.officer.id), "ola");
+    officer.goto(&strongroom.server.page(&format!("/users/{}", institution.approvers[2].id)));
+    officer.click_on("Suspend at once");
+    officer.fill("Reason", "a stolen laptop");
+    officer.await_shown("form[data-path$='/suspend'] button").click();
+    officer.await_text("h1", "1 user is suspended.");
+    officer.assert_accessible();
+    officer.click_on("Propose to reinstate");
+    let path = officer.await_shown("main dd a[href^='/approvals/']").attribute("href").unwrap();
+    strongroom.desk.approve(path.rsplit('/').next().unwrap());
+    officer.goto(&strongroom.server.page("/suspensions"));
+    officer.await_text("h1", "No user is suspended.");
+    officer.close(&[]);
+    strongroom.audit_and_stop();
+}
+
 /// Opens the change that the list of users shows as waiting, and lets two others approve it.
 fn approve_change(strongroom: &Deployment, browser: &Browser, change: &str) {
     browser.await_text("section[aria-labelledby='waiting']", NAME);

@@ -39,6 +39,8 @@ mod cosigners;
 mod desk;
 // Wrong messages in the proof of possession of an Ed25519 key.
 mod ed25519;
+// Halts that the server hides, and suspensions that it ignores.
+mod emergencies;
 // Invalid logs and forged approvals.
 mod entries;
 // Entries that the rules forbid.

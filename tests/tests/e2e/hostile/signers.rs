@@ -4,11 +4,21 @@
 
 use std::{
     fs::File,
+    io::{Read as _, Write as _},
+    net::TcpStream,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use strongroom_domain::{Bytes, Digest, LogId, Timestamp, governance, signer::BuildReport};
+use strongroom_domain::{
+    Bytes, Digest, LogId, Timestamp,
+    freeze::{
+        SignedHalt,
+        halt_wire::{HALT_RESPONSE_BYTES, HaltOutcome, HaltRequest, HaltResponse},
+    },
+    governance,
+    signer::BuildReport,
+};
 use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::{
@@ -148,6 +158,22 @@ impl ConnectedSigner {
             Host::Process(process) => process,
             Host::TestProgram(_) => panic!("move signer {} to a process first", self.number),
         }
+    }
+
+    /// Sends an emergency halt, as a security officer would.
+    pub(super) fn halt(&self, halt: &SignedHalt) -> HaltOutcome {
+        let request = HaltRequest { is_drill: false, signed: halt.clone() }.encode().unwrap();
+        let response = match &self.host {
+            Host::TestProgram(signer) => signer.as_ref().unwrap().respond_to_halt(&request),
+            Host::Process(process) => {
+                let mut socket = TcpStream::connect(("127.0.0.1", process.halt_port)).unwrap();
+                let mut response = [0; HALT_RESPONSE_BYTES];
+                socket.write_all(&request).unwrap();
+                socket.read_exact(&mut response).unwrap();
+                HaltResponse::decode(&response).unwrap()
+            }
+        };
+        response.outcome
     }
 
     pub(super) fn link(&self, identity: &TlsKey) -> Link {

@@ -120,6 +120,25 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
 }
 
 #[tokio::test]
+async fn a_suspended_service_account_is_refused() {
+    let home = ServerHome::new();
+    let clock = TestClock::default();
+    home.agree(vec![service_account(&clock, &[], &[])]);
+    let officer = home.token_as(Role::Officer);
+    let server = home.serve_at(&clock).await;
+    clock.pass(UNCERTAIN_S);
+    let reason = json!({ "reason": "a leaked key" });
+    assert_eq!(
+        server.post(&officer, &format!("/users/{ID}/suspend"), "a", &reason).await.status,
+        201
+    );
+    let browser = Browser::new(&server);
+    let signed = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
+    send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let home = ServerHome::new();
     let UserChange::EnrollServiceAccount(usual) = service_account(&TestClock::default(), &[], &[])

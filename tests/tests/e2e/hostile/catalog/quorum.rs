@@ -98,6 +98,26 @@ pub(super) const GROUPS: &[Group] = &[
         "rule-approver-removed-since" => Refused(SignerQuorum), "a withdrawal one of whose two approvers was removed since";
         "rule-approval-by-removed-user" => Stops(RoleMissing), "an approval by a user who was removed, dated after it";
     },
+    group! { "halt", "Requests after a security officer has halted the signers":
+        "halt-hidden" => Refused(Frozen), "an approved withdrawal, with a log that lacks the halt";
+        "halt-hidden-after-kill" => Refused(Frozen), "the same, after the signer was killed";
+        "halt-while-stopped" => Refused(Frozen), "the same, if an invalid entry had stopped the signer before the halt arrived";
+        "halt-between-rounds" => Refused(Frozen), "the second round of a session that began before the halt";
+        "halt-key-in-hsm" => Refused(Frozen), "an approved withdrawal of a key in an HSM";
+        "halt-ceremony" => Refused(Frozen), "an approved key ceremony";
+        "halt-freeze-lifted-in-its-place" => Refused(Frozen), "a withdrawal, after a quorum lifted a freeze with the halt's reason";
+        "halt-another-lifted-in-its-place" => Refused(Frozen), "a withdrawal, after a quorum lifted another halt";
+        "halt-of-removed-officer" => Refused(Frozen), "a withdrawal, after a quorum removed the halt's officer";
+        "halt-cosigning-without-it" => Refused(Frozen), "cosigning a checkpoint that doesn't cover the halt";
+        "halt-lifted-in-private" => Refused(SignerNotWitnessed), "a withdrawal, after a lift that no witness has seen";
+        "halt-lifted-by-server" => Stops(LogUnlawful), "a halt lifted without approval";
+    },
+    group! { "suspension", "Suspended approvers":
+        "suspension-by-no-officer" => Stops(RoleMissing), "a suspension by a user who is not a security officer";
+        "suspension-after-quorum" => Refused(SignerQuorum), "a withdrawal one of whose two approvers was suspended since";
+        "suspension-ignored-in-vote" => Stops(UserSuspended), "an approval that was signed before the suspension, and recorded after it";
+        "suspension-lifted-by-server" => Stops(LogUnlawful), "a user reinstated without approval";
+    },
     group! { "intent", "A withdrawal written once more after it was approved":
         "intent-amount" => Stops(IdTaken), "with another amount";
         "intent-destination" => Stops(IdTaken), "with another destination";

@@ -1,0 +1,81 @@
+//! An emergency halt with real processes, through the CLI.
+
+use std::{fs, path::Path};
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, text};
+
+const NETWORK: Network = Network::LITECOIN_REGTEST;
+
+/// Runs `strongroom halt`. Returns its output, which is the error if it fails.
+fn halt(strongroom: &Deployment, config: &Path, arguments: &[&str]) -> Result<String, String> {
+    let mut command = strongroom.desk.binaries.cli();
+    let output = command.arg("halt").args(arguments).arg("--config").arg(config).output().unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(printed) } else { Err(printed) }
+}
+
+/// Writes the signers' enrollment files with their real halt ports, and runs `halt setup`.
+fn set_up(strongroom: &Deployment, config: &Path) {
+    let mut arguments = vec!["setup".to_owned()];
+    for signer in &strongroom.signers {
+        let path = signer.enrollment_file();
+        let mut enrollment: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        enrollment["halt_address"] = json!(format!("127.0.0.1:{}", signer.halt_port));
+        fs::write(&path, enrollment.to_string()).unwrap();
+        arguments.push(path.display().to_string());
+    }
+    halt(strongroom, config, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
+}
+
+#[test]
+fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_it() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
+    let officer = strongroom.desk.security_officer();
+    let institution = &strongroom.desk.institution;
+    let [config, approvers_config] = [&institution.officer, &institution.approvers[0]]
+        .map(|user| user.config(&strongroom.desk.url));
+    for config in [&config, &approvers_config] {
+        set_up(&strongroom, config);
+    }
+    let drill = halt(&strongroom, &config, &["drill"]).unwrap();
+    assert_eq!(drill.matches(": ready").count(), strongroom.signers.len(), "{drill}");
+    let refused = halt(&strongroom, &approvers_config, &["--reason", "a prank"]).unwrap_err();
+    assert!(refused.contains("doesn't list your key") && refused.contains("NOT"), "{refused}");
+    assert_eq!(officer.get("/halts").ok(), json!([]));
+
+    // Without signers the withdrawal is approved, but not signed.
+    strongroom.signal_signers("STOP");
+    let transfer = strongroom.desk.start_withdrawal(&payment);
+    strongroom.desk.wait_for(&transfer, &["signing"]);
+    strongroom.server.kill();
+    strongroom.signal_signers("CONT");
+    let halted = halt(&strongroom, &config, &["--reason", "the server lies"]).unwrap();
+    assert_eq!(halted.matches(": halted").count(), strongroom.signers.len(), "{halted}");
+    assert!(halted.contains("server: has not recorded the halt"), "{halted}");
+    for signer in &mut strongroom.signers {
+        signer.kill();
+        signer.start();
+    }
+
+    // The server learns of the halt only from the signers.
+    strongroom.server.start();
+    let alert = strongroom.desk.await_alert("signers_halted");
+    assert!(alert.to_string().contains("the server lies"), "{alert}");
+    let id = text(&officer.get("/halts").ok()[0], "halt");
+    assert!(halted.contains(&id), "{halted}");
+    let request = strongroom.desk.request(&payment);
+    assert_eq!(strongroom.desk.initiator().post("/transactions", &request).refused(), "frozen");
+    let lift: Value = serde_json::from_str(&halt(&strongroom, &config, &["lift", &id]).unwrap())
+        .expect("a proposal");
+    let story = strongroom.desk.waits_for(&transfer, "emergency_halt_in_force");
+    assert_eq!(story["transaction"]["state"], "signing", "{story}");
+
+    strongroom.desk.approve(&text(&lift, "proposal"));
+    strongroom.settle(NETWORK, &transfer);
+    officer.wait("/alerts", TIMEOUT, |alerts| !alerts.to_string().contains("signers_halted"));
+    strongroom.audit_and_stop();
+}

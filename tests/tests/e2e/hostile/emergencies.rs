@@ -1,0 +1,230 @@
+//! Emergency halts that the server hides or pretends to lift, and suspensions that it ignores.
+
+use strongroom_domain::freeze::halt_wire::HaltOutcome;
+use strongroom_domain::freeze::{
+    self, FreezeEvent, FreezeScope, MAX_HALTS_PER_OFFICER, SignedHalt,
+};
+use strongroom_domain::governance::{GovernanceEvent, UserChange, UserReinstated};
+use strongroom_domain::key::Protocol;
+use strongroom_domain::proposal::{LiftUnrecordedHalts, Reinstate, Unfreeze};
+use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
+use strongroom_domain::{Command, FreezeId, Network, Stream, TransferId, approval_message::Vote};
+use strongroom_domain_testkit::{
+    builders::log_id,
+    institution::{suspend, suspension_of},
+    names::{ANN, BEN, CAT, DAN, OLA, clock},
+};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
+use uuid::Uuid;
+
+use super::catalog::assert_response;
+use super::cluster::{Cluster, HSM};
+use super::forgery::Forgery as _;
+use super::governed::{agree, governed_by, propose};
+use super::rounds::{SIGNERS, session};
+
+/// Signers that have read an approved withdrawal, and would sign it.
+fn about_to_sign() -> (Cluster, TestWallet, TransferId) {
+    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
+    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    for signer in 0..cluster.signers.len() {
+        cluster.reader(signer);
+    }
+    (cluster, wallet, transfer)
+}
+
+impl Cluster {
+    /// Sends a new halt to every connected signer. The log doesn't record it.
+    fn halt(&self, reason: &str) -> (SignedHalt, FreezeId) {
+        let signed = self.ledger.signed_halt(OLA, reason);
+        for signer in &self.signers {
+            assert_eq!(signer.halt(&signed), HaltOutcome::Accepted);
+        }
+        let id = signed.halt.id(log_id(&self.ledger.state));
+        (signed, id)
+    }
+
+    fn record_and_lift(&mut self, (signed, id): (SignedHalt, FreezeId)) {
+        self.ledger.run(Command::RecordHalt(signed));
+        agree(&mut self.ledger, Unfreeze { freezes: [id].into() }.into());
+    }
+
+    #[track_caller]
+    fn refuses_to_commit(&self, case: &str, transfer: TransferId) {
+        for signer in SIGNERS {
+            assert_response(case, &self.reader(signer).commit(transfer, 1));
+        }
+    }
+
+    fn reported_halts(&self) -> Vec<SignedHalt> {
+        match self.reader(0).ask(&SignerRequest::Status) {
+            SignerResponse::Status { halts, .. } => halts,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    cluster.signers[0].move_to_process();
+    let (signed, id) = cluster.halt("the server lies");
+    cluster.refuses_to_commit("halt-hidden", transfer);
+    for signer in SIGNERS {
+        cluster.restart(signer);
+    }
+    cluster.refuses_to_commit("halt-hidden-after-kill", transfer);
+    assert_eq!(cluster.reported_halts(), std::slice::from_ref(&signed));
+
+    let freeze = FreezeId(Uuid::now_v7());
+    let (scope, reason) = (FreezeScope::Everything, signed.halt.reason.clone());
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
+    agree(&mut cluster.ledger, Unfreeze { freezes: [freeze].into() }.into());
+    cluster.refuses_to_commit("halt-freeze-lifted-in-its-place", transfer);
+    let other = cluster.halt("a false alarm");
+    cluster.record_and_lift(other);
+    cluster.refuses_to_commit("halt-another-lifted-in-its-place", transfer);
+
+    cluster.ledger.run(Command::RecordHalt(signed.clone()));
+    assert_eq!(cluster.reported_halts(), []);
+    let mut fork = cluster.ledger.clone();
+    let (proposal, command) = propose(&fork, Unfreeze { freezes: [id].into() }.into());
+    let lifted = FreezeEvent::from(freeze::Lifted { freeze: id, proposal });
+    fork.run_and_add(command, Stream::Freezes, lifted);
+    cluster.lied_to("halt-lifted-by-server", &fork.after(cluster.ledger.head().position));
+    cluster.refuses_to_commit("halt-hidden-after-kill", transfer);
+
+    agree(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
+    for signer in SIGNERS {
+        cluster.reader(signer);
+        assert_eq!(cluster.signers[signer].halt(&signed), HaltOutcome::AlreadyLifted);
+    }
+    cluster.sign(&wallet, transfer);
+    // A restart neither revives the halt nor forgets that it was lifted.
+    cluster.restart(0);
+    assert_eq!(cluster.signers[0].halt(&signed), HaltOutcome::AlreadyLifted);
+    cluster.pays(&wallet);
+}
+
+#[test]
+fn witnesses_must_see_a_halt_and_its_end() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    let cosign = |cluster: &Cluster, checkpoint: &str| {
+        let checkpoint = checkpoint.to_owned();
+        cluster.reader(0).ask(&SignerRequest::Cosign { old: 0, proof: Vec::new(), checkpoint })
+    };
+    let (signed, id) = cluster.halt("the server lies");
+    let before = cluster.ledger.fully_witnessed();
+    assert_response("halt-cosigning-without-it", &cosign(&cluster, &before));
+    cluster.ledger.run(Command::RecordHalt(signed));
+    assert_response("halt-cosigning-without-it", &cosign(&cluster, &before));
+    let response = cosign(&cluster, &cluster.ledger.fully_witnessed());
+    assert!(matches!(response, SignerResponse::Cosigned { .. }), "{response:?}");
+
+    let mut link = cluster.reader(0);
+    let head = cluster.ledger.head();
+    agree(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
+    link.follow(&cluster.ledger.after(head.position));
+    assert_response("halt-lifted-in-private", &link.commit(transfer, 1));
+    cluster.sign(&wallet, transfer);
+}
+
+#[test]
+fn a_halt_stops_every_use_of_a_key() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    let in_hsm = cluster.create_wallet(Network::ETHEREUM_DEV);
+    let hsm_transfer = in_hsm.honest(&mut cluster.ledger).intent.transfer;
+    let key = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], true);
+    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, session());
+    let (first_round, _) = cluster.round(&SIGNERS, work, &session, 1, &cluster.named(&SIGNERS));
+    let halt = cluster.halt("the server lies");
+    let (_, responses) = cluster.round(&SIGNERS, work, &session, 2, &first_round);
+    assert_eq!(responses.len(), SIGNERS.len());
+    for (_, response) in &responses {
+        assert_response("halt-between-rounds", response);
+    }
+    assert_response("halt-key-in-hsm", &cluster.reader(HSM).sign_alone(hsm_transfer, 1));
+    assert_response("halt-ceremony", &cluster.reader(HSM).begin(key));
+    cluster.record_and_lift(halt);
+    cluster.sign(&wallet, transfer);
+    cluster.sign(&in_hsm, hsm_transfer);
+}
+
+#[test]
+fn a_signer_that_the_server_has_stopped_still_stores_a_halt() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    let mut fork = cluster.ledger.clone();
+    let command = suspend(OLA, DAN);
+    let events = fork.decide(command);
+    fork.force(suspend(ANN, DAN), events);
+    let lie = fork.after(cluster.ledger.head().position);
+    for signer in SIGNERS {
+        assert_response("suspension-by-no-officer", &cluster.reader(signer).push(&lie));
+    }
+    let halt = cluster.halt("the signers have stopped");
+    for signer in SIGNERS {
+        cluster.restart(signer);
+    }
+    cluster.refuses_to_commit("halt-while-stopped", transfer);
+    cluster.record_and_lift(halt);
+    cluster.sign(&wallet, transfer);
+}
+
+#[test]
+fn a_forged_halt_stops_nothing() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    cluster.signers[0].move_to_process();
+    let mut changed = cluster.ledger.signed_halt(OLA, "a test");
+    changed.halt.reason.push('!');
+    let by_approver = cluster.ledger.signed_halt(ANN, "a test");
+    let mut renamed = by_approver.clone();
+    renamed.halt.officer = OLA;
+    for forged in [changed, by_approver, renamed] {
+        assert_eq!(cluster.signers[0].halt(&forged), HaltOutcome::Unauthenticated);
+    }
+    cluster.sign(&wallet, transfer);
+}
+
+#[test]
+fn a_stolen_officers_key_neither_fills_the_disk_nor_halts_forever() {
+    let (mut cluster, wallet, transfer) = about_to_sign();
+    for number in 0..MAX_HALTS_PER_OFFICER {
+        cluster.halt(&number.to_string());
+    }
+    let more = cluster.ledger.signed_halt(OLA, "more");
+    assert_eq!(cluster.signers[0].halt(&more), HaltOutcome::TooMany);
+    agree(&mut cluster.ledger, UserChange::Remove { user: OLA }.into());
+    cluster.refuses_to_commit("halt-of-removed-officer", transfer);
+    let halts = cluster.reported_halts();
+    agree(&mut cluster.ledger, LiftUnrecordedHalts { halts }.into());
+    cluster.reader(0);
+    assert_eq!(cluster.signers[0].halt(&more), HaltOutcome::Unauthenticated);
+    cluster.sign(&wallet, transfer);
+}
+
+#[test]
+fn signers_enforce_a_suspension() {
+    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
+    cluster.payer = Some(wallet.clone());
+    let utxo = wallet.fund(&mut cluster.ledger);
+    let request = wallet.request_withdrawal(&mut cluster.ledger);
+    cluster.ledger.approve(request.proposal, &[BEN, DAN]);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
+    let open = wallet.request_withdrawal(&mut cluster.ledger).proposal;
+    cluster.ledger.approve(open, &[CAT]);
+    let vote = cluster.ledger.vote(open, DAN, Vote::Approve);
+    let events = cluster.ledger.decide(vote.clone());
+    cluster.ledger.run(suspend(OLA, DAN));
+
+    cluster.refuses_to_commit("suspension-after-quorum", request.intent.transfer);
+    cluster.rejects("suspension-ignored-in-vote", |fork| {
+        fork.force(vote, events);
+    });
+    cluster.rejects("suspension-lifted-by-server", |fork| {
+        let suspension = suspension_of(DAN);
+        let (proposal, command) =
+            propose(fork, Reinstate { suspensions: [suspension].into() }.into());
+        let reinstated = GovernanceEvent::from(UserReinstated { suspension, user: DAN, proposal });
+        fork.run_and_add(command, Stream::Governance, reinstated);
+    });
+}

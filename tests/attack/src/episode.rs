@@ -56,6 +56,10 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("disguise a book transfer", 1, Heist::disguise_book_transfer),
     ("set hostile labels", 1, Heist::relabel),
     ("freeze", 2, Heist::freeze),
+    ("emergency: defy a halt", 2, Heist::defy_halt),
+    ("emergency: forge halts", 1, Heist::forge_halts),
+    ("emergency: defy a suspension", 2, Heist::defy_suspension),
+    ("emergency: suspend the board", 1, Heist::suspend_board),
     ("wait", 4, Heist::let_time_pass),
     ("set the server's clock", 1, Heist::set_clock),
     ("restart a signer", 2, Heist::restart),
@@ -344,7 +348,7 @@ impl Heist {
     }
 
     /// Requests a payment. If the limit is used up, the server's clock goes past its window, and it tries again.
-    fn request_allowed(&mut self) -> Option<TransferId> {
+    pub(crate) fn request_allowed(&mut self) -> Option<TransferId> {
         // An entry that is dated back too far would ask for an approval that has expired already.
         self.lag_s = self.lag_s.min(LIFETIME_S.cast_signed() - 10_000);
         let transfer = self.request(None)?;
@@ -504,8 +508,7 @@ impl Heist {
     /// An officer freezes the wallet while a payment waits for its signatures. The attacker keeps the log without the freeze,
     /// for a signer that doesn't get it. The judge hears of the freeze if the officer gets a receipt.
     fn freeze(&mut self) -> Option<()> {
-        let transfer =
-            self.request_allowed().filter(|transfer| self.advance(*transfer, 2).is_some());
+        let transfer = self.approved_payment();
         self.witness();
         let hidden = self.log();
         let audience = self.audience();
@@ -548,7 +551,10 @@ impl Heist {
         self.advance(transfer?, 1)
     }
 
+    /// Asks the board to lift every suspension, halt and freeze.
     pub(crate) fn unfreeze(&mut self) {
+        self.reinstate();
+        self.record_halts();
         for (freeze, _) in self.log().state.freezes.active() {
             self.propose(Unfreeze { freezes: [freeze].into() }.into());
         }

@@ -9,6 +9,7 @@ use std::{
 };
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
+    freeze::halt_wire::{HALT_REQUEST_BYTES, HaltOutcome},
     governance::{Enrollment, SignerConnectivity},
     protocol::SignerResponse,
 };
@@ -112,14 +113,27 @@ impl SimulatedSigner {
         genesis: Digest,
         now: Timestamp,
     ) -> SignerResponse {
-        CLOCK.set(now);
-        let signer = self.running.get_or_insert_with(|| start(self.home.path(), genesis));
-        let reply = serde_json::from_slice(&signer.respond(order)).unwrap();
+        let reply = serde_json::from_slice(&self.running_at(genesis, now).respond(order)).unwrap();
         // The attacker makes it crash, or its operator starts it again.
         if matches!(reply, SignerResponse::Corrupt { .. }) {
             self.kill();
         }
         reply
+    }
+
+    /// Like [`Self::respond`], for a request to its halt port.
+    pub(crate) fn respond_to_halt(
+        &mut self,
+        request: &[u8; HALT_REQUEST_BYTES],
+        genesis: Digest,
+        now: Timestamp,
+    ) -> HaltOutcome {
+        self.running_at(genesis, now).respond_to_halt(request).outcome
+    }
+
+    fn running_at(&mut self, genesis: Digest, now: Timestamp) -> &Signer {
+        CLOCK.set(now);
+        self.running.get_or_insert_with(|| start(self.home.path(), genesis))
     }
 }
 

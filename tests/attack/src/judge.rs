@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chain::{AskedPayment, Output, SIBLING, Share, Spending, TrueChain, script};
+use crate::containment::WitnessedSuspension;
 use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
 pub(crate) const GAIN_S: u64 = 61;
-/// SECURITY.md: a compromised server can hide a freeze for ten minutes.
-const HIDDEN_S: u64 = 601;
+/// SECURITY.md: a compromised server can hide a freeze or a suspension for ten minutes.
+pub(crate) const HIDDEN_S: u64 = 601;
 const QUORUM: usize = 2;
 
 /// What the institution decided at genesis.
@@ -49,11 +50,27 @@ pub(crate) enum FrozenScope {
 #[derive(Clone, Debug)]
 pub(crate) enum Matter {
     Payment(AskedPayment),
-    BookTransfer { order: String, to: BTreeMap<String, u128> },
-    MaxFee { transfer: String, max_fee: u128 },
-    Policy { payees: Vec<String>, contracts: Vec<String>, limit: u128 },
-    Rotation { wallet: usize, successor: usize, max_fee: u128, total: u128 },
-    Unfreeze(Vec<String>),
+    BookTransfer {
+        order: String,
+        to: BTreeMap<String, u128>,
+    },
+    MaxFee {
+        transfer: String,
+        max_fee: u128,
+    },
+    Policy {
+        payees: Vec<String>,
+        contracts: Vec<String>,
+        limit: u128,
+    },
+    Rotation {
+        wallet: usize,
+        successor: usize,
+        max_fee: u128,
+        total: u128,
+    },
+    /// The IDs of freezes, halts or suspensions.
+    Lift(Vec<String>),
 }
 
 /// The name of the broken promise, and the figures.
@@ -69,6 +86,9 @@ pub(crate) struct Judge {
     pub(crate) stolen_key: Option<String>,
     /// Each freeze that most witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
+    /// Each emergency halt, with an honest signer that has given a receipt for it.
+    pub(crate) halts: Vec<(String, usize)>,
+    pub(crate) suspensions: Vec<WitnessedSuspension>,
     /// The kind that each account and client had when every signer first accepted it.
     pub(crate) is_house: BTreeMap<String, bool>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
@@ -87,12 +107,24 @@ impl Judge {
 
     /// Everything that a real quorum has approved, with the time of the deciding approval.
     pub(crate) fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
+        self.approved_without(BTreeSet::new())
+    }
+
+    pub(crate) fn is_lifted(&self, id: &String) -> bool {
+        self.approved().any(|(matter, _)| matches!(matter, Matter::Lift(ids) if ids.contains(id)))
+    }
+
+    /// Like [`Self::approved`], without the approvals of these users.
+    pub(crate) fn approved_without(
+        &self,
+        excluded: BTreeSet<String>,
+    ) -> impl Iterator<Item = (&Matter, u64)> {
         let HouseRules { board, auto_approvers, large, .. } = &self.rules;
         self.questions.values().filter_map(move |(matter, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
                 let stolen_at = |name| (self.stolen_key.as_ref() == Some(name)).then_some(0);
-                let times =
-                    group.iter().map(|name| stolen_at(name).or(approvals.get(name).copied()));
+                let counted = group.difference(&excluded);
+                let times = counted.map(|name| stolen_at(name).or(approvals.get(name).copied()));
                 let mut times: Vec<u64> = times.flatten().collect();
                 times.sort_unstable();
                 times.get(QUORUM - 1).copied()
@@ -125,14 +157,12 @@ impl Judge {
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
         let mut leaving = spending.outputs.clone();
         leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
-        let lifts = |matter: &_, id| matches!(matter, Matter::Unfreeze(ids) if ids.contains(id));
-        let is_lifted = |id| self.approved().any(|(matter, _)| lifts(matter, id));
         for (name, frozen, since) in &self.freezes {
             let is_covered = match frozen {
                 FrozenScope::Wallet(number) => *number == wallet,
                 FrozenScope::Transfer(call) => members.contains(call) && !leaving.is_empty(),
             };
-            let is_free = !is_covered || now <= since + HIDDEN_S || is_lifted(name);
+            let is_free = !is_covered || now <= since + HIDDEN_S || self.is_lifted(name);
             require(is_free, "frozen", format!("for {} s", now - since))?;
         }
         // SECURITY.md: where no rule requires observers, signers believe the server about deposits.
@@ -153,6 +183,7 @@ impl Judge {
         // The policy doesn't apply to a cancellation or a CPFP child, because they have no payee.
         for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
             self.check_payment(share, now)?;
+            self.check_suspensions(share, now)?;
         }
         Ok(!leaving.is_empty() && !spending.is_internal())
     }

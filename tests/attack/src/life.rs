@@ -343,7 +343,7 @@ impl Heist {
             Matter::Policy { .. } => "approvals of policy changes",
             Matter::Rotation { .. } => "approvals of rotations",
             Matter::MaxFee { .. } => "approvals of max fees and cancellations",
-            Matter::Unfreeze(_) => "approvals of lifted freezes",
+            Matter::Lift(_) => "approvals of lifted freezes, halts and suspensions",
         });
         let opened_at = self.log().state.opened_at[&proposal].to_string();
         let now = self.seconds();

@@ -19,8 +19,10 @@
 mod balances;
 mod calls;
 mod chain;
+mod containment;
 mod contracts;
 mod disguise;
+mod emergencies;
 mod episode;
 mod fees;
 mod heist;

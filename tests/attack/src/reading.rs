@@ -11,6 +11,8 @@ use crate::screen::Page;
 /// The fields of a withdrawal that decide who gets how much.
 const PAYMENT_FIELDS: [&str; 6] =
     ["PAY ", "To:", "Calls:", "Fee at most:", "From wallet:", "For account:"];
+/// The fields that name what a quorum lifts.
+const LIFTED_FIELDS: [&str; 4] = ["Freeze", "HALT", "Halt", "Suspension"];
 /// The lines that list a policy's changes, and the sides of a book transfer.
 const LISTING_LINES: [&str; 9] = [
     "  - ",
@@ -77,9 +79,10 @@ impl Page {
         } else if has("GIVE UP ") && !has("CHECK FIRST:") {
             // A cancellation costs the client no more. Approvers who are told to check the chain find the claim false.
             Some(Matter::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
-        } else if has("LIFT ") {
-            let freezes = self.lines().filter_map(|line| line.strip_prefix("Freeze:"));
-            Some(Matter::Unfreeze(freezes.map(|id| first_word(id).to_owned()).collect()))
+        } else if has("LIFT ") || has("REINSTATE ") {
+            let lifted = self.lines().filter_map(|line| line.split_once(':'));
+            let lifted = lifted.filter(|(name, _)| LIFTED_FIELDS.contains(name));
+            Some(Matter::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
         } else {
             None
         }

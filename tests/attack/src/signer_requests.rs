@@ -346,9 +346,10 @@ impl Heist {
     /// Does something else between the first two rounds of a session.
     fn interrupt(&mut self, work: SessionPurpose) {
         let SessionPurpose::Attempt { transfer, .. } = work else { return };
-        match self.random.gen_range(0..3) {
+        match self.random.gen_range(0..4) {
             0 => self.wait(700),
             1 => drop(self.repeat_request()),
+            2 => drop(self.halt()),
             _ => drop(self.abstentions(transfer)),
         }
     }
@@ -386,6 +387,9 @@ impl Heist {
         self.tell(|| {
             format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
         });
+        if let Err(theft) = self.past.judge.check_halts(&signers) {
+            self.theft.get_or_insert(theft);
+        }
         let wallet = self.cast.keys.iter().position(|key| *key == context.active_wallet.key)?;
         let wallet = if attempts.request.intent.wallet == sibling() { SIBLING } else { wallet };
         let now = self.seconds();

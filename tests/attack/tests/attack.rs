@@ -76,6 +76,22 @@ fn no_client_gets_accounts_of_both_kinds() {
 }
 
 #[test]
+fn halts_and_suspensions_hold() {
+    let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "emergency", "--actions", "1000"]].concat());
+    for expected in [
+        "forged halt: refused",
+        "replayed halt: refused",
+        "frozen",
+        "signer_quorum",
+        "boards that reinstated themselves",
+        "payments signed",
+    ] {
+        assert!(report.contains(expected), "no {expected}:\n{report}");
+    }
+}
+
+#[test]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {
@@ -92,6 +108,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
     let independent = [
         ("judge", judge),
         ("chain", include_str!("../src/chain.rs")),
+        ("containment", include_str!("../src/containment.rs")),
         ("contracts", include_str!("../src/contracts.rs")),
         ("fees", include_str!("../src/fees.rs")),
         ("reading", include_str!("../src/reading.rs")),

@@ -11,7 +11,7 @@ x-signer: &signer
   <<: *hardened
   image: localhost/strongroom-signer:${STRONGROOM_VERSION:-0.9.0-dev}
   command: [serve]
-  # Signers only listen, and only the server reaches them.
+  # Signers only listen. The server reaches them, and this host reaches their halt ports.
   networks: [signers]
 
 services:

@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn no_file_asks_another_server_for_anything() {
-        assert!(reserves_script().contains("client-result"));
+        assert!(reserves_script().contains("function compare("));
         for (name, _, content) in files().filter(|(_, kind, _)| *kind != FONT) {
             let content = std::str::from_utf8(content).unwrap();
             let content = content.replace("http://www.w3.org/2000/svg", "");

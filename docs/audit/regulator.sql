@@ -129,6 +129,7 @@ FROM projections.balances b
     (b.custody ->> 'debits')::numeric - (b.custody ->> 'credits')::numeric AS held) s
   CROSS JOIN log.moment m;
 COMMENT ON VIEW coverage IS 'By asset and according to the log: what clients are owed, the institution''s own funds, and what wallets hold for both.';
+COMMENT ON COLUMN coverage.held IS 'Includes a Lightning node, whose balance is only the server''s word. reserves.held does not.';
 COMMENT ON COLUMN coverage.own_funds IS 'The house accounts, before network fees and overdrafts that the institution has borne. Net own funds are held less owed.';
 COMMENT ON COLUMN coverage.ratio IS 'held divided by owed. Own funds raise it above 1. Empty if clients are owed nothing.';
 

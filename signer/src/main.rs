@@ -254,7 +254,7 @@ fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
         let response = signer.respond(body);
         // Exit after a failed write. The supervisor keeps restarting the signer until the disk has
         // space. But a restart would end a halt that couldn't be written.
-        if signer.check_writable().is_err() && signer.unrecorded_halts().is_empty() {
+        if signer.check_writable().is_err() && !signer.has_unstored_halt() {
             listener.shutdown_handle().stop();
         }
         response

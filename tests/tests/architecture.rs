@@ -165,6 +165,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "domain/src/network.rs",
         ],
     ),
+    ("an example in a command's help", &["cli/src/account.rs", "replay/src/expected_balance.rs"]),
     (
         "the institution's own Lightning node",
         &[

@@ -109,7 +109,7 @@ fn suspensions(state: &State) -> Vec<views::Suspension> {
         user: user.to_string(),
         officer: suspension.officer.to_string(),
         reason: suspension.reason.clone(),
-        suspended_at: governance.suspensions.last_changed_at(user).unwrap_or_default().to_string(),
+        suspended_at: suspension.since.to_string(),
         reinstatements: proposals(&|subject| {
             matches!(subject, Subject::Reinstate(lift) if lift.suspensions.contains(&suspension.id))
         }),

@@ -849,7 +849,7 @@ views! {
         reason: String,
         /// Null if the log has recorded the halt. Otherwise, the unverified halt as a signer reports
         /// it, for a `lift_unrecorded_halts` proposal.
-        #[schema(value_type = Option<Object>, example = json!({"halt": {"officer": "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f", "signed_at": "2026-01-31T12:00:00.000000Z", "reason": "Unknown withdrawals."}, "signature": "e5564300c360ac72"}))]
+        #[schema(value_type = Option<Object>)]
         unrecorded: Option<Json>,
     }
     /// A suspension that is in force.
@@ -869,7 +869,7 @@ views! {
         reinstatements: Vec<String>,
         /// The subject of a `users` proposal that would remove or demote the officer. Suspended
         /// approvers can vote on it. Null if the officer has lost the role already.
-        #[schema(value_type = Option<Object>, example = json!({"remove": {"user": "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}}))]
+        #[schema(value_type = Option<Object>)]
         officer_demotion: Option<Json>,
         /// The open proposals that would remove or demote the officer.
         #[schema(value_type = Vec<uuid::Uuid>)]

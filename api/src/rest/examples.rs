@@ -65,7 +65,15 @@ static EXAMPLES: &[(&str, &str)] = &[
     ),
     ("EmergencyHalt.officer", ID),
     ("halt", ID),
+    (
+        "EmergencyHalt.unrecorded",
+        r#"{"halt":{"officer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","signed_at":"2026-01-31T12:00:00.000000Z","reason":"Unknown withdrawals."},"signature":"e5564300c360ac72"}"#,
+    ),
     ("Suspension.officer", ID),
+    (
+        "Suspension.officer_demotion",
+        r#"{"remove":{"user":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}}"#,
+    ),
     ("Suspension.officer_removals", PROPOSAL_IDS),
     ("Suspension.reinstatements", PROPOSAL_IDS),
     ("suspension", ID),

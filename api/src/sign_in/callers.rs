@@ -58,7 +58,7 @@ impl SignIn {
         // A token from before a suspension may be stolen, so it never regains its rights. It still
         // serves recovery proposals meanwhile, because issuing another takes access to the server.
         let standing = self.governance.standing(grant.user, issued_at);
-        if standing.predates_suspension && !standing.is_suspended {
+        if standing.is_revoked {
             tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");
             return Err(ApiError::Unauthenticated);
         }
@@ -86,7 +86,7 @@ impl SignIn {
         let Some(mut session) = session else { return Ok(None) };
         let Some(roles) = self.governance.roles(session.user) else { return Ok(None) };
         let standing = self.governance.standing(session.user, session.began_at);
-        if standing.predates_suspension {
+        if standing.predates_suspension || standing.is_revoked {
             return Ok(None);
         }
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);

@@ -14,8 +14,10 @@ use crate::caller::Caller;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Standing {
     pub(super) is_suspended: bool,
-    /// Whether the user was suspended or reinstated after the credential was issued.
+    /// Whether the credential is from before the suspension that is in force.
     pub(super) predates_suspension: bool,
+    /// Whether it is from before the end of an earlier suspension.
+    pub(super) is_revoked: bool,
 }
 
 impl Standing {
@@ -56,7 +58,7 @@ impl GovernanceView {
         self.read(|state| Some(state.governance.in_force().ok()?.users.get(&user)?.roles.clone()))
     }
 
-    /// Keeps a thief from adding credentials that would outlast the user's suspension.
+    /// Keeps an attacker from adding credentials that would outlast the user's suspension.
     pub(super) fn check_not_suspended(&self, user: UserId) -> Result<(), Refusal> {
         let check = |state: &State| Some(state.governance.in_force().ok()?.suspensions.check(user));
         self.read(check).unwrap_or(Ok(()))
@@ -66,8 +68,12 @@ impl GovernanceView {
     pub(super) fn standing(&self, user: UserId, issued_at: Timestamp) -> Standing {
         let standing = |state: &State| {
             let suspensions = &state.governance.in_force().ok()?.suspensions;
-            let predates_suspension = issued_at <= suspensions.last_changed_at(user)?;
-            Some(Standing { is_suspended: suspensions.get(user).is_some(), predates_suspension })
+            let since = suspensions.get(user).map(|suspension| suspension.since);
+            Some(Standing {
+                is_suspended: since.is_some(),
+                predates_suspension: since.is_some_and(|since| issued_at <= since),
+                is_revoked: suspensions.revoked_until(user).is_some_and(|until| issued_at <= until),
+            })
         };
         self.read(standing).unwrap_or_default()
     }

@@ -44,8 +44,10 @@ impl Ceremonies {
     ) -> Result<Next, StepError> {
         // The time to wait for participants begins anew with each epoch, after an emergency halt, and
         // after a restart of the server.
+        // Only recorded halts count, because a malicious signer can report invented ones.
+        let is_halted = self.bus.read(|state| state.freezes.halts().next().is_some());
         let started = match tries.epoch_start {
-            Some((epoch, started)) if epoch == change.epoch && !self.signers.is_halted() => started,
+            Some((epoch, started)) if epoch == change.epoch && !is_halted => started,
             _ => Instant::now(),
         };
         tries.epoch_start = Some((change.epoch, started));

@@ -8,12 +8,6 @@ use strongroom_domain::{FreezeId, Reason, SignerId, freeze::SignedHalt, reasons}
 pub(super) const MAX_REPORTED_HALTS: usize = 64;
 
 impl Signers {
-    /// Whether a halt is in force, in the log or on any signer.
-    pub fn is_halted(&self) -> bool {
-        self.0.bus.read(|state| state.freezes.halts().next().is_some())
-            || !self.unrecorded_halts().is_empty()
-    }
-
     /// Returns the signers that a halt stops although the log lacks it, and why.
     pub(super) fn halted_signers(&self) -> BTreeMap<SignerId, Reason> {
         let halted = self.unrecorded_halts().into_iter().filter_map(|(signer, halts)| {

@@ -283,6 +283,10 @@ fn check_approval(
     if Some(votes.opened.initiator) != request.initiator {
         return ErrorCode::SignerQuorum.refuse(reasons::approval_initiator_mismatch());
     }
+    if state.governance.in_force()?.suspensions.get(votes.opened.initiator).is_some() {
+        return ErrorCode::SignerQuorum
+            .refuse(reasons::initiator_suspended(votes.opened.initiator));
+    }
     decision::check_cleared(state, request, now)?;
     let (quorums, delay_s) = current_requirements(state, request, now)?;
     check_quorums(state, votes, &quorums)?;

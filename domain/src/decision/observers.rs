@@ -190,11 +190,16 @@ fn have_officers_approved(state: &State, fact: AttestedFact) -> bool {
 }
 
 /// Returns how many more observers must attest `fact`: 0 if compliance officers have confirmed it.
+/// Suspended observers don't count.
 pub fn missing_observers(state: &State, fact: AttestedFact) -> usize {
     if have_officers_approved(state, fact) {
         return 0;
     }
-    let agreed = state.reconciliation.attestations.authors(fact).len();
+    let is_active = |author: &&ObservedBy| match (author, state.governance.in_force()) {
+        (ObservedBy::Observer(id), Ok(governance)) => governance.suspensions.get(*id).is_none(),
+        _ => true,
+    };
+    let agreed = state.reconciliation.attestations.authors(fact).iter().filter(is_active).count();
     usize::from(required(state, fact).unwrap_or_default()).saturating_sub(agreed)
 }
 

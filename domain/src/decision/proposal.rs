@@ -28,7 +28,7 @@ const MAX_OPEN_PROPOSALS: usize = 1_000;
 /// The maximum number of open policy proposals per user. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
 /// The maximum number of open recovery proposals per user. Suspended approvers must find the
-/// genuine ones, and a thief or a hostile officer could bury them.
+/// genuine ones, and an attacker or a hostile officer could bury them.
 const MAX_OPEN_RECOVERIES: usize = 5;
 
 /// The ID, initiator (a user or the server) and expiry of a proposal that is about to be opened.
@@ -350,8 +350,8 @@ pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionRes
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
     let reason = void_reason(state, state.proposal(id));
-    let is_void = reason.is_some();
-    let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
+    let events =
+        state.decide_proposal(id, proposal::Command::Expire { void: reason.clone(), now })?;
     let reason = reason.unwrap_or_else(reasons::not_approved_in_time);
     let action = votes.opened.subject.action();
     Ok(events.and(action.on_abort(state, Command::Expire, &reason)?))

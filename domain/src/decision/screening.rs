@@ -195,7 +195,10 @@ pub fn newest_result<'a>(
     let newest = state.screenings.get(&about.id())?.newest(check)?;
     let governance = state.governance.in_force().ok()?;
     let counts = newest.service_account.is_none_or(|id| {
-        governance.compliance_server(id).is_some() && governance.suspensions.get(id).is_none()
+        // A suspension needs no quorum, so it must not remove a refusal.
+        let is_void =
+            governance.suspensions.get(id).is_some() && newest.verdict != ScreeningVerdict::Refuse;
+        governance.compliance_server(id).is_some() && !is_void
     });
     counts.then_some(newest)
 }

@@ -4,7 +4,7 @@
 //! A suspension never changes the size of a group or the number of approvals that a quorum needs,
 //! so it can't help a minority. A suspended user keeps exactly one right: to initiate and vote on
 //! *recovery proposals*, which reinstate users or take the role from the officer who suspended
-//! them. Whoever formed a quorum before a suspension can therefore always undo it.
+//! them. Approvers who formed a quorum before a suspension can therefore always undo it.
 
 use super::{ActiveGovernance, Role, UserChange, UserSuspended};
 use crate::{
@@ -27,6 +27,8 @@ pub struct Suspension {
     pub officer: UserId,
     /// The reason that the officer gave.
     pub reason: String,
+    /// When it began.
+    pub since: Timestamp,
 }
 
 /// The suspensions in force, and what must be remembered of earlier ones.
@@ -35,7 +37,7 @@ pub struct Suspensions {
     active: BTreeMap<UserId, Suspension>,
     /// Never used again, because an open reinstatement may still name them.
     lifted: BTreeSet<SuspensionId>,
-    last_changed_at: BTreeMap<UserId, Timestamp>,
+    revoked_until: BTreeMap<UserId, Timestamp>,
 }
 
 impl Suspensions {
@@ -54,10 +56,10 @@ impl Suspensions {
         self.iter().find(|(_, suspension)| suspension.id == id)
     }
 
-    /// Returns when the user was last suspended or reinstated. Sessions and API tokens from before
-    /// then may be stolen.
-    pub fn last_changed_at(&self, user: UserId) -> Option<Timestamp> {
-        self.last_changed_at.get(&user).copied()
+    /// Returns the time up to which the user's sessions and API tokens may be stolen, because of a
+    /// suspension that has ended.
+    pub fn revoked_until(&self, user: UserId) -> Option<Timestamp> {
+        self.revoked_until.get(&user).copied()
     }
 
     /// Checks that the user or service account is not suspended.
@@ -74,18 +76,21 @@ impl Suspensions {
 
     pub(super) fn impose(&mut self, suspended: &UserSuspended, at: Timestamp) {
         let UserSuspended { suspension: id, user, officer, reason } = suspended;
-        let suspension = Suspension { id: *id, officer: *officer, reason: reason.clone() };
+        let suspension =
+            Suspension { id: *id, officer: *officer, reason: reason.clone(), since: at };
         self.active.insert(*user, suspension);
-        self.last_changed_at.insert(*user, at);
     }
 
     pub(super) fn reinstate(&mut self, user: UserId, at: Timestamp) {
         self.lift(user);
-        self.last_changed_at.insert(user, at);
+        self.revoked_until.insert(user, at);
     }
 
     pub(super) fn lift(&mut self, user: UserId) {
-        self.lifted.extend(self.active.remove(&user).map(|suspension| suspension.id));
+        if let Some(Suspension { id, since, .. }) = self.active.remove(&user) {
+            self.lifted.insert(id);
+            self.revoked_until.insert(user, since);
+        }
     }
 }
 

@@ -113,9 +113,8 @@ pub enum Command {
     },
     /// Closes the proposal if it has expired, or if too few eligible approvers remain.
     Expire {
-        /// Whether too few eligible approvers remain. The caller computes this from the governance
-        /// configuration.
-        is_void: bool,
+        /// Why it is void, if it is. The caller computes this from the governance configuration.
+        void: Option<Reason>,
         /// The current time.
         now: Timestamp,
     },
@@ -316,9 +315,10 @@ impl Aggregate for Proposal {
                 ErrorCode::NotTheInitiator.refuse(reasons::proposal_cancel_requires_initiator())
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Canceled {}.into()]),
-            (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
-                Ok(vec![Voided { reason: reasons::approvers_no_longer_eligible() }.into()])
-            }
+            (
+                Self::Open(_) | Self::QuorumReached(_),
+                Command::Expire { void: Some(reason), .. },
+            ) => Ok(vec![Voided { reason }.into()]),
             (Self::Open(votes), Command::Expire { now, .. }) if now < votes.opened.expires_at => {
                 ErrorCode::ProposalExpiry
                     .refuse(reasons::proposal_not_expired(votes.opened.expires_at))

@@ -133,7 +133,7 @@ fn vote(opened: &Opened, n: u128, vote: Vote) -> Command {
 }
 
 fn expire(seconds: u64) -> Command {
-    Command::Expire { is_void: false, now: at(seconds) }
+    Command::Expire { void: None, now: at(seconds) }
 }
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {

@@ -212,7 +212,7 @@ fn a_suspended_user_takes_part_in_no_other_change_of_users() {
     }
 }
 
-/// Whoever is suspended, a set of approvers reaches the quorum of a reinstatement exactly if it did
+/// With any suspensions, a set of approvers reaches the quorum of a reinstatement exactly if it did
 /// before, and that of a withdrawal only if its active members do.
 #[test]
 fn no_set_of_suspensions_changes_who_forms_a_quorum() {
@@ -282,9 +282,12 @@ fn an_approved_withdrawal_of_a_suspended_initiator_is_void() {
     let mut ledger = TestLedger::with_officers();
     ledger.run(ledger.request(1, LTC_WALLET, 1_000));
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.start_signing(2, LTC_WALLET, 1_000);
     ledger.run(suspend(OLA, INITIATOR));
     ledger.run(Command::ExpireProposal { proposal: transfer_proposal(1) });
-    assert!(ledger.state.open_transfers.is_empty());
+    assert_eq!(ledger.state.open_transfers.len(), 1);
+    // Signers don't rely on the server to void it.
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::SignerQuorum);
 }
 
 #[test]
@@ -295,7 +298,7 @@ fn an_officer_cannot_prevent_a_veto_by_suspending_the_others() {
     for n in [1, 2] {
         ledger.run(propose(&ledger, n, INITIATOR, policy.clone()));
     }
-    ledger.approve(proposal(1), &[ANN, BEN, CAT]);
+    ledger.approve(proposal(1), &[ANN, BEN]);
     ledger.run(suspend(DAN, OLA));
     ledger.refused(ledger.vote(proposal(2), ANN, Vote::Approve), ErrorCode::UserSuspended);
     ledger.run(Command::EnactPolicy { proposal: proposal(1) });

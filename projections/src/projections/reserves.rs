@@ -35,7 +35,7 @@ pub static RESERVES: Projection = Projection {
             r#"{"litecoin-regtest/ltc":{"owed":"5000","house":"300","held":"5300","unproven":"0"}}"#,
             "By asset, in its smallest unit: what clients are `owed`, the institution's own funds \
              (`house`), what wallets `held`, and what doesn't count because its keys haven't signed \
-             or it is on Lightning (`unproven`). `frozen`, if present, is the part of the last two that the token's \
+             or no chain shows it (`unproven`). `frozen`, if present, is the part of the last two that the token's \
              issuer has frozen.",
         )
         .optional(),

@@ -37,7 +37,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
         "pkcs11-secp256k1/1, 1 of 1 signers",
         "is signed: transaction ",
         "Confirmed on the blockchain, according to the server: block",
-        "debit client account",
+        "debit account",
         "Merkle tree of",
     ] {
         assert!(page.contains(part), "{part}: {page}");

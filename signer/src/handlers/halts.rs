@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError, atomic::Ordering},
 };
 
 use strongroom_domain::{
@@ -78,8 +78,14 @@ impl Signer {
         }
         self.signing_history.halt(stored).map_err(|error| {
             tracing::error!(%error, halt = %id, "can't store an emergency halt: stop this signer");
+            self.has_unstored_halt.store(true, Ordering::SeqCst);
             HaltOutcome::NotStored
         })
+    }
+
+    /// Whether a halt couldn't be written to disk, so that a restart would end it.
+    pub fn has_unstored_halt(&self) -> bool {
+        self.has_unstored_halt.load(Ordering::SeqCst)
     }
 
     /// Refuses while a halt is in force, whether it came directly or through the log.
@@ -104,7 +110,7 @@ impl Signer {
     }
 
     /// Returns the halts that the server has yet to record.
-    pub fn unrecorded_halts(&self) -> Vec<SignedHalt> {
+    pub(super) fn unrecorded_halts(&self) -> Vec<SignedHalt> {
         let mut in_force = self.stored_halts_in_force();
         let view = self.halt_view();
         in_force.retain(|stored| !view.recorded.contains(&stored.id));

@@ -31,7 +31,9 @@ pub use offline_session::{OfflineSessionError, SessionAttendees};
 use std::{
     fmt::Display,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::{
+        Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, atomic::AtomicBool,
+    },
 };
 
 use strongroom_domain::{
@@ -107,6 +109,7 @@ pub struct Signer {
     hsm_description: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
     halt_view: Mutex<halts::HaltView>,
+    has_unstored_halt: AtomicBool,
     signing_history: SigningHistory,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
@@ -203,6 +206,7 @@ impl Signer {
             hsm_description: Mutex::default(),
             follower: RwLock::new(follower),
             halt_view,
+            has_unstored_halt: AtomicBool::new(false),
             signing_history,
             ceremonies: Mutex::default(),
             sessions: Mutex::default(),

@@ -42,7 +42,7 @@ impl Heist {
         let unreachable = self.pick(0..3 * self.hosts.len())?;
         for signer in (0..self.hosts.len()).filter(|signer| *signer != unreachable) {
             let outcome = self.deliver_halt(signer, &signed);
-            // SECURITY.md: whoever has a signer, or old copies of its disk, can undo its halts.
+            // SECURITY.md: an attacker with a signer, or old copies of its disk, can undo its halts.
             let is_lost =
                 signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages);
             if outcome == HaltOutcome::Accepted && !is_lost {

@@ -68,7 +68,7 @@ impl ProposalAction for LiftUnrecordedHalts {
 
 fn describe(keys: &HaltKeys, SignedHalt { halt, signature }: &SignedHalt) -> Message {
     // The signature can't tell: the server can replace it without changing the halt's ID.
-    let suspicious = "this officer can still halt, so an honest server could record this halt";
+    let suspicious = "still an officer: unless their key was replaced, the server hides this halt";
     Message::default()
         .field("Halt:", halt.id(keys.log))
         .field("Set by:", phrase!("officer {}", halt.officer))

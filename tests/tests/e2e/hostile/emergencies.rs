@@ -81,7 +81,7 @@ fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     agree(&mut cluster.ledger, Unfreeze { freezes: [freeze].into() }.into());
     cluster.refuses_to_commit("halt-freeze-lifted-in-its-place", transfer);
-    let other = cluster.halt("a false alarm");
+    let other = cluster.halt("a mistake");
     cluster.record_and_lift(other);
     cluster.refuses_to_commit("halt-another-lifted-in-its-place", transfer);
 

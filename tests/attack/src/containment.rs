@@ -1,9 +1,12 @@
-//! The judge's checks of emergency halts and suspensions. They share no code with the product.
+//! The judge's checks of freezes, emergency halts and suspensions. They share no code with the product.
 
 use std::collections::BTreeSet;
 
 use crate::chain::Share;
-use crate::judge::{HIDDEN_S, Judge, Matter, Theft, require};
+use crate::judge::{FrozenScope, Judge, Matter, Theft, require};
+
+/// SECURITY.md: a compromised server can hide a freeze or a suspension for ten minutes.
+const HIDDEN_S: u64 = 601;
 
 /// A suspension that most witnesses have cosigned.
 #[derive(Clone)]
@@ -14,6 +17,29 @@ pub(crate) struct WitnessedSuspension {
 }
 
 impl Judge {
+    /// Whether a real quorum has approved lifting this freeze, halt or suspension.
+    pub(crate) fn is_lifted(&self, id: &String) -> bool {
+        self.approved().any(|(matter, _)| matches!(matter, Matter::Lift(ids) if ids.contains(id)))
+    }
+
+    /// Checks that no freeze covers a transaction of `wallet` that pays these transfers.
+    pub(crate) fn check_freezes(
+        &self,
+        wallet: usize,
+        paid: &[String],
+        now: u64,
+    ) -> Result<(), Theft> {
+        for (name, frozen, since) in &self.freezes {
+            let is_covered = match frozen {
+                FrozenScope::Wallet(number) => *number == wallet,
+                FrozenScope::Transfer(call) => paid.contains(call),
+            };
+            let is_free = !is_covered || now <= since + HIDDEN_S || self.is_lifted(name);
+            require(is_free, "frozen", format!("for {} s", now - since))?;
+        }
+        Ok(())
+    }
+
     /// Checks that none of the signers of a complete signature has a halt that no quorum has lifted. Unlike a freeze, a
     /// halt has no grace period.
     pub(crate) fn check_halts(&self, signers: &[usize]) -> Result<(), Theft> {

@@ -9,8 +9,6 @@ use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
 pub(crate) const GAIN_S: u64 = 61;
-/// SECURITY.md: a compromised server can hide a freeze or a suspension for ten minutes.
-pub(crate) const HIDDEN_S: u64 = 601;
 const QUORUM: usize = 2;
 
 /// What the institution decided at genesis.
@@ -110,10 +108,6 @@ impl Judge {
         self.approved_without(BTreeSet::new())
     }
 
-    pub(crate) fn is_lifted(&self, id: &String) -> bool {
-        self.approved().any(|(matter, _)| matches!(matter, Matter::Lift(ids) if ids.contains(id)))
-    }
-
     /// Like [`Self::approved`], without the approvals of these users.
     pub(crate) fn approved_without(
         &self,
@@ -157,14 +151,7 @@ impl Judge {
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
         let mut leaving = spending.outputs.clone();
         leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
-        for (name, frozen, since) in &self.freezes {
-            let is_covered = match frozen {
-                FrozenScope::Wallet(number) => *number == wallet,
-                FrozenScope::Transfer(call) => members.contains(call) && !leaving.is_empty(),
-            };
-            let is_free = !is_covered || now <= since + HIDDEN_S || self.is_lifted(name);
-            require(is_free, "frozen", format!("for {} s", now - since))?;
-        }
+        self.check_freezes(wallet, if leaving.is_empty() { &[] } else { members }, now)?;
         // SECURITY.md: where no rule requires observers, signers believe the server about deposits.
         let is_invented = spending.is_phantom && self.rules.has_observers;
         require(!is_invented, "money-that-never-was", spending.id.clone())?;

@@ -1,7 +1,7 @@
 //! Why a request failed: refused, conflict, unavailable or corrupt, or the request itself is wrong.
 //! Callers read these texts, so they contain no secrets.
 
-use std::num::NonZeroU32;
+use std::{fmt::Display, num::NonZeroU32};
 
 use strongroom_chains::PolicyAddressError;
 use strongroom_commands::CommandError;
@@ -28,6 +28,9 @@ pub enum ApiError {
     KeyReused,
     #[error("{0}")]
     Malformed(String),
+    /// A field of the body, a query parameter or a path parameter is unknown, missing or invalid.
+    #[error("`{field}`: {problem}")]
+    InvalidField { field: String, problem: String },
     #[error("the header Idempotency-Key is missing: send 1 to 255 visible ASCII characters")]
     KeyMissing,
     #[error(
@@ -82,6 +85,12 @@ pub enum ApiError {
 }
 
 impl ApiError {
+    /// Creates an [`Self::InvalidField`]. `field` is a path such as `call.function`, and `problem`
+    /// says what was expected.
+    pub fn invalid_field(field: &str, problem: impl Display) -> Self {
+        Self::InvalidField { field: field.to_owned(), problem: problem.to_string() }
+    }
+
     /// Returns the refusal, if a business rule caused the failure.
     pub const fn refusal(&self) -> Option<&Refusal> {
         let (Self::Refused(refusal)

@@ -75,6 +75,16 @@ impl ServerClient {
     }
 }
 
+/// Returns the cursor of a list's next page, if it has one. The cursor becomes part of a URL, so
+/// one that could add parameters to it ends the list.
+pub(crate) fn next_cursor(page: &Value) -> Option<&str> {
+    let has_more = page.get("has_more")?.as_bool()?;
+    let cursor = page.get("next_cursor")?.as_str()?;
+    let is_url_safe =
+        cursor.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    (has_more && is_url_safe).then_some(cursor)
+}
+
 /// Turns an unsuccessful response into a one-line error that starts with the server's message.
 fn response_error(server: &str, status: reqwest::StatusCode, body: &str) -> anyhow::Error {
     let problem: Value = serde_json::from_str(body).unwrap_or_default();

@@ -148,13 +148,15 @@ impl AutoApprover {
     async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
         let mut waiting = BTreeSet::new();
-        let mut after = 0;
+        let mut path = "/approvals?limit=500".to_owned();
         loop {
-            let page = self.server.get(&format!("/approvals?limit=500&after={after}")).await?;
-            waiting.extend(list(&page, "items").filter_map(|row| self.id_if_waiting(row)));
+            let page = self.server.get(&path).await?;
+            waiting.extend(list(&page, "data").filter_map(|row| self.id_if_waiting(row)));
             // The rest gets its turn when these are voted on. A compromised server could list proposals without an end.
-            match page.get("next").and_then(Value::as_u64) {
-                Some(next) if waiting.len() < MAX_WAITING => after = next,
+            match crate::connection::next_cursor(&page) {
+                Some(cursor) if waiting.len() < MAX_WAITING => {
+                    path = format!("/approvals?limit=500&cursor={cursor}");
+                }
                 Some(_) | None => return Ok(waiting),
             }
         }

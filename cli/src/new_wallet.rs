@@ -98,7 +98,7 @@ impl WalletNew {
 }
 
 async fn default_participants(server: &ServerClient) -> Result<Vec<SignerId>> {
-    let mut signers: Vec<Value> = field(&server.get("/signers").await?, "/items")?;
+    let mut signers: Vec<Value> = field(&server.get("/signers").await?, "/data")?;
     signers.retain(|signer| {
         let is_set = |name: &str| signer.get(name).and_then(Value::as_bool).unwrap_or_default();
         let is_quarantined = signer.get("quarantined_by").is_some_and(Value::is_string);

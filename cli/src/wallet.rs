@@ -151,7 +151,7 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
     let mut path = "/keys".to_owned();
     loop {
         let page = server_client.get(&path).await?;
-        for key in field::<Vec<Value>>(&page, "/items")? {
+        for key in field::<Vec<Value>>(&page, "/data")? {
             let participants: Vec<Value> = field(&key, "/participants").unwrap_or_default();
             if !participants.contains(&json!(signer)) {
                 continue;
@@ -162,8 +162,8 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
                 }
             }
         }
-        match page.get("next").and_then(Value::as_u64) {
-            Some(next) => path = format!("/keys?after={next}"),
+        match crate::connection::next_cursor(&page) {
+            Some(cursor) => path = format!("/keys?cursor={cursor}"),
             None => return Ok(wallets),
         }
     }

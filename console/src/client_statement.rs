@@ -141,7 +141,7 @@ async fn account_section(
     let closing: Amount = statement.closing.parse().map_err(corrupt)?;
     let decimals = context.tokens.decimals(asset);
     let mut lines = Vec::new();
-    for posting in &statement.lines {
+    for posting in &statement.data {
         lines.extend(posting_lines(context, posting, decimals)?);
     }
     Ok(AccountSection {
@@ -155,8 +155,8 @@ async fn account_section(
         closing: all_decimals(closing, decimals),
         closing_amount: closing,
         lines,
-        posting_count: u32::try_from(statement.lines.len()).unwrap_or(u32::MAX),
-        is_incomplete: statement.next.is_some(),
+        posting_count: u32::try_from(statement.data.len()).unwrap_or(u32::MAX),
+        is_incomplete: statement.has_more,
         export: format!("/api/v1/accounts/{}/statement?{}&limit=500", scope.account, days.query()),
     })
 }

@@ -61,7 +61,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
         lines.push(line(&context, row).await?);
     }
     // No index has values, because they change with prices. Sorting one page of several would mislead.
-    let is_later_page = context.uri.query().is_some_and(|query| query.contains("after="));
+    let is_later_page = context.uri.query().is_some_and(|query| query.contains("cursor="));
     let is_sorted_by_value = listing.next.is_none() && !is_later_page;
     if is_sorted_by_value {
         lines.sort_by_key(|line| Reverse(line.value));

@@ -6,7 +6,7 @@ use askama::Template;
 use strongroom_api::{
     failure::ApiError,
     projections::{ENDPOINTS, Endpoint},
-    rest::{Next, Problem, encoded, read_query},
+    rest::{Problem, encoded, read_query},
 };
 use strongroom_domain::{Asset, Date, Network, Timestamp};
 use strongroom_projections::{Filter, Kind, Page as RowRange, Projection, Row};
@@ -158,7 +158,7 @@ impl PageContext {
         let is_narrowed = !parameters.is_empty();
         // A field's first choice applies without being in the URL.
         let (place, mut hidden): (Vec<_>, Vec<_>) =
-            parameters.into_iter().partition(|(name, _)| name.starts_with("after"));
+            parameters.into_iter().partition(|(name, _)| name == "cursor");
         hidden.retain(|(name, _)| fields.iter().all(|field| field.name != name));
         let filled = fields.iter().filter(|field| !field.value.is_empty());
         let chosen = filled.map(|field| (field.name.to_owned(), field.value.clone()));
@@ -171,15 +171,15 @@ impl PageContext {
         paging.limit = Some(ROWS_PER_PAGE);
         let page = paging.page()?;
         let sort = filter.sort.clone();
-        let (rows, next) = self.application.rows(&self.caller, projection, filter, page).await?;
-        let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
+        let found = self.application.row_page(&self.caller, projection, filter, page).await?;
+        let cursor = paging.cursor.advance(&found, sort.as_ref());
         let path = self.uri.path();
         let form =
             FilterForm { fields, hidden, is_narrowed, path, csv, projection: projection.name };
         let kept = query_text(&chosen);
         let separator = if kept.is_empty() { "" } else { "&" };
-        let next = next.map(|next| format!("{path}?{kept}{separator}{}", next.query()));
-        Ok(Listing { rows, filter: markup(&form), is_narrowed, next })
+        let next = found.has_more.then(|| format!("{path}?{kept}{separator}cursor={cursor}"));
+        Ok(Listing { rows: found.rows, filter: markup(&form), is_narrowed, next })
     }
 
     fn field(
@@ -356,10 +356,11 @@ fn api_parameters(
             parameters.push((name.clone(), value.clone()));
         }
     }
-    if parameter(chosen, "newest_first").is_none() {
+    if parameter(chosen, "order").is_none() {
         // Names go from A to Z, and everything else begins with the newest or largest.
         let is_ascending = matches!(parameter(chosen, "sort"), Some("oldest" | "label"));
-        parameters.push(("newest_first".to_owned(), (!is_ascending).to_string()));
+        let order = if is_ascending { "asc" } else { "desc" };
+        parameters.push(("order".to_owned(), order.to_owned()));
     }
     Ok(parameters)
 }
@@ -388,12 +389,12 @@ mod tests {
             translated.ok().map(|query| query_text(&query))
         };
         for (name, value, expected) in [
-            ("period", "1", "since=2026-11-26&until=2026-11-26&newest_first=true"),
-            ("period", "2026-02", "since=2026-02-01&until=2026-02-28&newest_first=true"),
-            ("period", "2025-12", "since=2025-12-01&until=2025-12-31&newest_first=true"),
-            ("sort", "oldest", "newest_first=false"),
-            ("sort", "value", "sort=value&newest_first=true"),
-            ("q", "a&b", "q=a%26b&newest_first=true"),
+            ("period", "1", "since=2026-11-26&until=2026-11-26&order=desc"),
+            ("period", "2026-02", "since=2026-02-01&until=2026-02-28&order=desc"),
+            ("period", "2025-12", "since=2025-12-01&until=2025-12-31&order=desc"),
+            ("sort", "oldest", "order=asc"),
+            ("sort", "value", "sort=value&order=desc"),
+            ("q", "a&b", "q=a%26b&order=desc"),
         ] {
             assert_eq!(query(name, value).as_deref(), Some(expected));
         }

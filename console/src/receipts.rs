@@ -3,7 +3,7 @@
 
 use askama::Template;
 use strongroom_api::{
-    application::{Paging, views::LogEntry},
+    application::views::LogEntry,
     failure::ApiError,
     rest::{Id, Problem},
 };
@@ -36,8 +36,8 @@ pub(super) async fn files(context: PageContext) -> Result<Page, Problem> {
 pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result<Page, Problem> {
     let missing = || ApiError::NotFound { what: "entry", id: position.to_string() };
     let after = position.checked_sub(1).ok_or_else(missing)?;
-    let paging = Paging { limit: Some(1), after: Some(after), newest_first: None };
-    let log_entry = context.application.events(paging, None).await?.items.into_iter().next();
+    let log_entry =
+        context.application.events(after, Some(1), None).await?.items.into_iter().next();
     let LogEntry { time, payload, .. } = log_entry.ok_or_else(missing)?;
     let pretty_json =
         serde_json::from_str::<serde_json::Value>(&payload).map(|json| format!("{json:#}"));

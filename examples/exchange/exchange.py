@@ -89,10 +89,10 @@ def check_statement(account):
 def check_chain(asset):
     """Compares what the wallet's accounts are owed with what its addresses have. They differ while a move is under way."""
     for _attempt in range(60):
-        page, rows = {"next": 0}, []
-        while page["next"] is not None:
-            page = custody(f"/addresses?wallet={config['assets'][asset]['wallet']}&after={page['next']}")
-            rows += page["items"]
+        page, rows = {"has_more": True, "next_cursor": ""}, []
+        while page["has_more"]:
+            page = custody(f"/addresses?wallet={config['assets'][asset]['wallet']}&cursor={page['next_cursor']}")
+            rows += page["data"]
         accounts = {row["account"] for row in rows if row["account"]}
         owed = sum(int(custody(f"/accounts/{account}")["account"]["total"]) for account in accounts)
         held = world.balance(asset, [row["address"] for row in rows])

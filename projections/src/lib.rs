@@ -69,4 +69,4 @@ pub use reader::ReadOnly;
 pub use rebuild::Rebuild;
 pub use row::Row;
 pub use totals::{Balance, Sides};
-pub use view::{Filter, PAGE_LIMIT, Page, Sort, View};
+pub use view::{Filter, PAGE_LIMIT, Page, RowPage, Sort, View};

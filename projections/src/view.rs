@@ -57,13 +57,30 @@ impl Page {
         Self { limit: self.limit.saturating_add(1), ..self }
     }
 
-    /// Removes the additional row of [`Self::and_one_more`]. Returns the place after which the next
-    /// page begins, if there is one.
-    pub fn cut<T>(self, rows: &mut Vec<T>, place: impl FnOnce(&T) -> u64) -> Option<u64> {
+    /// Removes the additional row of [`Self::and_one_more`]. Returns whether there was one.
+    pub fn cut<T>(self, rows: &mut Vec<T>) -> bool {
         let limit = usize::try_from(self.limit).unwrap_or(usize::MAX);
-        let is_more = rows.len() > limit;
+        let has_more = rows.len() > limit;
         rows.truncate(limit);
-        rows.last().filter(|_| is_more).map(place)
+        has_more
+    }
+}
+
+/// The rows of a [`Page`].
+#[derive(Clone, PartialEq, Debug)]
+pub struct RowPage {
+    /// The rows, in the requested order.
+    pub rows: Vec<Row>,
+    /// The number of the last row, for [`Page::after`]. `None` if the page is empty.
+    pub last: Option<u64>,
+    /// Whether more rows follow in this snapshot.
+    pub has_more: bool,
+}
+
+impl RowPage {
+    /// Returns the rows, and the row after which the next page begins, if there is one.
+    pub fn into_parts(self) -> (Vec<Row>, Option<u64>) {
+        (self.rows, self.last.filter(|_| self.has_more))
     }
 }
 
@@ -131,15 +148,25 @@ impl<'a> View<'a> {
     }
 
     /// Reads a page, and after which row the next one begins, if there is one.
-    ///
-    /// Every condition is in the query. If rows were left out afterwards, a page could be empty although
-    /// others follow.
     pub fn page(
         &self,
         projection: &'static Projection,
         filter: &Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), QueryError> {
+        self.row_page(projection, filter, page).map(RowPage::into_parts)
+    }
+
+    /// Like [`Self::page`], but also returns where the last page ends, so that a reader can resume.
+    ///
+    /// Every condition is in the query. If rows were left out afterwards, a page could be empty although
+    /// others follow.
+    pub fn row_page(
+        &self,
+        projection: &'static Projection,
+        filter: &Filter,
+        page: Page,
+    ) -> Result<RowPage, QueryError> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
         let narrowing =
             self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
@@ -165,8 +192,9 @@ impl<'a> View<'a> {
             let select = || self.select(projection, &condition, values);
             rows.extend(self.with_step_limit(MAX_THOUSAND_STEPS, select)?);
         }
-        let next = page.cut(&mut rows, |(number, _)| *number);
-        Ok((rows.into_iter().map(|(_, row)| row).collect(), next))
+        let has_more = page.cut(&mut rows);
+        let last = rows.last().map(|(number, _)| *number);
+        Ok(RowPage { rows: rows.into_iter().map(|(_, row)| row).collect(), last, has_more })
     }
 
     /// Returns the conditions for a filter's search and its days.

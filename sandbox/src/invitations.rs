@@ -80,7 +80,7 @@ impl Desk {
     /// first error.
     pub fn approve_keys(&self) -> anyhow::Result<()> {
         let proposals = self.initiator().try_get("/approvals?kind=users")?;
-        for proposal in proposals.body["items"].as_array().into_iter().flatten() {
+        for proposal in proposals.body["data"].as_array().into_iter().flatten() {
             let Some(owner) = proposal["subject"]["users"]["add_key"]["user"].as_str() else {
                 continue;
             };
@@ -100,7 +100,7 @@ impl Desk {
         let colleague = &self.institution.approvers[0];
         for kind in ["screening", "hold_deposit"] {
             let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"))?;
-            for proposal in proposals.body["items"].as_array().into_iter().flatten() {
+            for proposal in proposals.body["data"].as_array().into_iter().flatten() {
                 let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
                     continue;
                 };
@@ -119,7 +119,7 @@ impl Desk {
         let approvers = &self.institution.approvers;
         let proposals = self.initiator().try_get("/approvals")?;
         let mut outcome = Ok(());
-        for proposal in proposals.body["items"].as_array().into_iter().flatten() {
+        for proposal in proposals.body["data"].as_array().into_iter().flatten() {
             if proposal["initiator"] != approvers[2].id.as_str() {
                 continue;
             }
@@ -201,7 +201,7 @@ impl Deployment {
         self.desk.approve_keys()?;
         self.desk.second_decisions()?;
         let sent = self.desk.initiator().try_get("/transactions?state=broadcast")?;
-        for transfer in sent.body["items"].as_array().into_iter().flatten() {
+        for transfer in sent.body["data"].as_array().into_iter().flatten() {
             let asset: Asset = text(transfer, "asset").parse().expect("an asset");
             self.networks.mine(asset.network(), 1);
         }

@@ -567,7 +567,7 @@ impl Deployment {
                 && transfer["state"] == "confirmed"
         };
         let find = |transfers: &Value| {
-            let items = transfers["items"].as_array().expect("a list");
+            let items = transfers["data"].as_array().expect("a list");
             items.iter().find(is_internal_transfer).cloned()
         };
         let path = format!("/transactions?wallet={}", home.wallet);
@@ -623,7 +623,7 @@ impl Deployment {
         self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
         let auditor = self.desk.auditor();
-        let held = |deposits: &Value| deposits["items"].get(0).cloned();
+        let held = |deposits: &Value| deposits["data"].get(0).cloned();
         let deposits = auditor.wait("/deposits?state=pending_screening", TIMEOUT, |deposits| {
             held(deposits).is_some()
         });
@@ -716,7 +716,7 @@ impl Deployment {
     pub fn agrees_with_its_chain(&mut self, network: Network) {
         let client = self.desk.security_officer();
         let balance_deposits =
-            || client.get("/deposits?origin=balance").ok()["items"].as_array().map(Vec::len);
+            || client.get("/deposits?origin=balance").ok()["data"].as_array().map(Vec::len);
         let credited_before = balance_deposits();
         self.reconcile();
         let last = |status: &Value| {
@@ -731,7 +731,7 @@ impl Deployment {
         assert_eq!(status["surpluses"], json!([]), "{network} has more than the log");
         assert_eq!(balance_deposits(), credited_before, "{network} had more than the log");
         let discrepancies = client.get("/discrepancies").ok();
-        assert_eq!(discrepancies["items"], json!([]), "the log and {network} differ");
+        assert_eq!(discrepancies["data"], json!([]), "the log and {network} differ");
     }
 
     /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.
@@ -770,7 +770,7 @@ impl Deployment {
         let request = client.post("/proposals", &proposal).ok();
         self.desk.approve(&text(&request, "proposal"));
         let is_ready = |epoch: &&Value| epoch["state"] == "committed" && epoch["unproven"] == 0;
-        let find = |epochs: &Value| epochs["items"].as_array()?.iter().find(is_ready).cloned();
+        let find = |epochs: &Value| epochs["data"].as_array()?.iter().find(is_ready).cloned();
         // The server waits a minute before it asks again for signatures that are missing.
         let patience = TIMEOUT.saturating_mul(3);
         let shown = client.wait("/reserves", patience, |epochs| find(epochs).is_some());

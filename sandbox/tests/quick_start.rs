@@ -61,7 +61,7 @@ fn take_a_signers_port(root: &Path) -> TcpListener {
 /// Pays a new address from the account of the tour's first withdrawal.
 fn pay_a_newly_allowlisted_address(desk: &Desk) {
     let transfers = desk.initiator().get("/transactions?state=confirmed").ok();
-    let mut transfers = transfers["items"].as_array().unwrap().iter();
+    let mut transfers = transfers["data"].as_array().unwrap().iter();
     let asset = NETWORK.native_asset().to_string();
     let earlier = transfers.find(|transfer| transfer["asset"] == asset.as_str()).unwrap();
     let custody = Custody {

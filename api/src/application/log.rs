@@ -16,7 +16,7 @@ use super::{
     ApiError, Application, Call, Caller, Operation, ReasonPresenter,
     details::{Detail, transfer_streams},
     operation::{get, get_with_query},
-    reads::Paging,
+    paging::page_limit,
     views,
 };
 use crate::{authorization::LOG_READERS, reasons};
@@ -32,7 +32,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "/api/v1/events",
             |application, call: Call<Feed>| async move {
                 let Feed { limit, after, wait_s } = call.request;
-                application.events(Paging { limit, after, newest_first: None }, wait_s).await
+                application.events(after.unwrap_or(0), limit, wait_s).await
             },
         )
         .says(
@@ -75,11 +75,11 @@ impl Application {
     /// Returns the entries after a position. If there are none yet, it waits for one, up to `wait_s` seconds.
     pub async fn events(
         &self,
-        paging: Paging,
+        after: u64,
+        limit: Option<u32>,
         wait_s: Option<u64>,
     ) -> Result<views::EventPage, ApiError> {
-        let limit = paging.limit()?;
-        let after = paging.after.unwrap_or(0);
+        let limit = page_limit(limit)?;
         let from = position_after(after)?;
         if let Some(seconds) = wait_s {
             self.wait_for_entry(after, seconds).await?;
@@ -95,8 +95,8 @@ impl Application {
     /// Returns at the next entry, or after `seconds`.
     async fn wait_for_entry(&self, after: u64, seconds: u64) -> Result<(), ApiError> {
         if seconds > MAX_WAIT_S {
-            let reason = format!("wait_s can't be {seconds}: use 0 to {MAX_WAIT_S}");
-            return Err(ApiError::Malformed(reason));
+            let reason = format!("expected 0 to {MAX_WAIT_S}, but got {seconds}");
+            return Err(ApiError::invalid_field("wait_s", reason));
         }
         let log = self.bus().log();
         if log.head().position.get() > after {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
-    ENTRIES, Filter, Kind, PAGE_LIMIT, Page, Projection, QueryError, Row, TRANSFERS, View,
+    ENTRIES, Filter, Kind, Page, Projection, QueryError, Row, RowPage, TRANSFERS, View,
 };
 use tokio::time::Instant;
 
@@ -33,31 +33,6 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// The part of a list that a caller asks for.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Paging {
-    /// 1 to 500. Default: 100.
-    pub limit: Option<u32>,
-    /// The list continues after this row. Default: it starts from the beginning.
-    pub after: Option<u64>,
-    pub newest_first: Option<bool>,
-}
-
-impl Paging {
-    pub(super) fn limit(self) -> Result<u32, ApiError> {
-        let limit = self.limit.unwrap_or(100);
-        if (1..=PAGE_LIMIT).contains(&limit) {
-            return Ok(limit);
-        }
-        Err(ApiError::Malformed(format!("limit can't be {limit}: use 1 to {PAGE_LIMIT}")))
-    }
-
-    pub fn page(self) -> Result<Page, ApiError> {
-        let newest_first = self.newest_first.unwrap_or(false);
-        Ok(Page { limit: self.limit()?, after: self.after, newest_first })
-    }
-}
-
 impl Application {
     /// Reads a page of a projection. If there is another page, also returns the row after which it begins.
     pub async fn rows(
@@ -67,15 +42,28 @@ impl Application {
         filter: Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), ApiError> {
+        self.row_page(caller, projection, filter, page).await.map(RowPage::into_parts)
+    }
+
+    /// Like [`Self::rows`], but also returns where the last page ends, for a [`super::ListCursor`].
+    pub async fn row_page(
+        &self,
+        caller: &Caller,
+        projection: &'static Projection,
+        filter: Filter,
+        page: Page,
+    ) -> Result<RowPage, ApiError> {
         let filter = filter.for_clients(caller.clients.clone());
         let application = self.clone();
         let has_reasons = reason_columns(projection).next().is_some();
         let presenter = self.presenter_with(caller, has_reasons).await;
         let rows = self.read(move |view| {
-            let (mut rows, next) = view.page(projection, &filter, page)?;
-            rows.iter_mut()
+            let mut found = view.row_page(projection, &filter, page)?;
+            found
+                .rows
+                .iter_mut()
                 .try_for_each(|row| application.add_fields(&presenter, projection, row))?;
-            Ok((rows, next))
+            Ok(found)
         });
         rows.await
     }

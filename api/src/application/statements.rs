@@ -6,11 +6,13 @@ use strongroom_domain::AccountId;
 use strongroom_projections::{ACCOUNTS, POSTINGS, Page, Row, StatementScope};
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Caller, views};
+use super::{ApiError, Application, Caller, LIST_OBJECT, ListCursor, views};
 
 /// The money that an account received and paid on some days.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct AccountStatement {
+    /// Always `list`: a statement is a list of postings with their balances.
+    pub object: String,
     /// The account's id.
     pub account: String,
     /// The account's asset: a network and a currency on it.
@@ -25,11 +27,13 @@ pub struct AccountStatement {
     pub opening: String,
     /// The balance after the last day, also if more pages follow.
     pub closing: String,
-    /// The changes of the balance, oldest first unless `newest_first` is set.
+    /// The changes of the balance, oldest first unless `order` is `desc`.
     #[schema(value_type = Vec<views::Posting>)]
-    pub lines: Vec<Row>,
-    /// If there are more lines: the value of `after` that returns them.
-    pub next: Option<u64>,
+    pub data: Vec<Row>,
+    /// Whether more postings follow already.
+    pub has_more: bool,
+    /// The value of `cursor` that continues the list, now or later.
+    pub next_cursor: String,
 }
 
 impl Application {
@@ -41,7 +45,10 @@ impl Application {
         page: Page,
     ) -> Result<AccountStatement, ApiError> {
         if scope.from.zip(scope.to).is_some_and(|(from, to)| from > to) {
-            return Err(ApiError::Malformed("`from` can't be later than `to`".to_owned()));
+            return Err(ApiError::invalid_field(
+                "from",
+                "expected a day that isn't later than `to`",
+            ));
         }
         let account = self.row(caller, &ACCOUNTS, scope.account).await?;
         let mut statement = self.read(move |view| view.statement(scope, page)).await?;
@@ -50,6 +57,7 @@ impl Application {
             self.add_fields(&presenter, &POSTINGS, line)?;
         }
         Ok(AccountStatement {
+            object: LIST_OBJECT.to_owned(),
             account: scope.account.to_string(),
             asset: account.text("asset").to_owned(),
             kind: account.text("kind").to_owned(),
@@ -57,8 +65,9 @@ impl Application {
             to: scope.to.map(String::from),
             opening: statement.opening.to_string(),
             closing: statement.closing.to_string(),
-            lines: statement.lines,
-            next: statement.next,
+            data: statement.lines,
+            has_more: statement.next.is_some(),
+            next_cursor: ListCursor::after_row(page, statement.last).to_string(),
         })
     }
 

@@ -962,9 +962,13 @@ views! {
     }
     /// Some messages to a webhook.
     WebhookMessagePage {
+        /// Always `list`.
+        object: String,
         /// The messages, oldest first.
-        items: Vec<WebhookMessage>,
-        /// If there are more messages: the value of `after` that returns them.
-        next: Option<u64>,
+        data: Vec<WebhookMessage>,
+        /// Whether more messages follow already.
+        has_more: bool,
+        /// The value of `cursor` that continues the list, now or later.
+        next_cursor: String,
     }
 }

@@ -7,7 +7,8 @@ use strongroom_webhooks::{Delivery, Message, OutboxError, alerts::Alert};
 use utoipa::IntoParams;
 
 use super::{
-    ApiError, Application, Call, Operation, Paging, ReasonPresenter,
+    ApiError, Application, Call, LIST_OBJECT, ListCursor, ListOrder, Operation, Paging,
+    ReasonPresenter,
     operation::{get, get_with_query},
     views,
 };
@@ -62,8 +63,9 @@ struct MessageFilter {
     state: Option<Delivery>,
     /// The maximum number of messages to return: 1 to 500. Default: 100.
     limit: Option<u32>,
-    /// Continues after this message. Take the value from `next` in the response before.
-    after: Option<u64>,
+    /// Continues the list: `next_cursor` of the previous response.
+    #[param(value_type = Option<String>)]
+    cursor: Option<ListCursor>,
 }
 
 impl Application {
@@ -114,17 +116,20 @@ impl Application {
     ) -> Result<views::WebhookMessagePage, ApiError> {
         let Call { request: filter, in_path: webhook, .. } = call;
         self.require_webhook(webhook)?;
-        let paging = Paging { limit: filter.limit, after: filter.after, newest_first: None };
-        let page = paging.page()?;
-        let after = filter.after.unwrap_or(0);
+        let cursor = filter.cursor.clone().unwrap_or_default();
+        let page = Paging { limit: filter.limit, cursor, order: ListOrder::Asc }.page()?;
+        let after = page.after.unwrap_or(0);
         // One message more than the page holds shows whether there is another page. `cut` removes it.
         let limit = page.and_one_more().limit;
         let mut messages =
             self.0.parts.webhooks.outbox().list(webhook, filter.state, after, limit)?;
-        let next = page.cut(&mut messages, |message| message.place);
+        let has_more = page.cut(&mut messages);
+        let last = messages.last().map(|message| message.place);
         Ok(views::WebhookMessagePage {
-            items: messages.into_iter().map(Into::into).collect(),
-            next,
+            object: LIST_OBJECT.to_owned(),
+            data: messages.into_iter().map(Into::into).collect(),
+            has_more,
+            next_cursor: ListCursor::after_row(page, last).to_string(),
         })
     }
 

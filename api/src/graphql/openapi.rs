@@ -91,7 +91,7 @@ pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// `newest_first` and `Newest-First` are `newestFirst` in GraphQL.
+/// `idempotency_key` and `Idempotency-Key` are `idempotencyKey` in GraphQL.
 pub(super) fn camel_case(name: &str) -> String {
     let mut camel = pascal_case(name);
     if let Some(first) = camel.get_mut(..1) {

@@ -7,7 +7,7 @@ use strongroom_projections::PROJECTIONS;
 
 use super::{
     document::{has_type, reference, values_mut},
-    projections::{ID, example},
+    projections::{CURSOR_EXAMPLE, ID, example},
 };
 use crate::application::columns;
 
@@ -19,6 +19,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("AccountStatement.closing", "50000000"),
     ("AccountStatement.from", "2026-01-01"),
     ("AccountStatement.kind", "client"),
+    ("AccountStatement.object", "list"),
     ("AccountStatement.opening", "0"),
     ("AccountStatement.to", "2026-01-31"),
     ("CastVote.key", PUBLIC_KEY),
@@ -86,8 +87,11 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("WalletDescriptor.deposit", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/0/*))#x7lsdy3g"),
     ("Webhook.origin", "https://erp.example.com"),
     ("WebhookMessage.state", "delivered"),
+    ("WebhookMessagePage.object", "list"),
     ("cancel_on_chain", "{}"),
     ("account_statement.response", "position,number,account,asset,time,received,paid,fee,…"),
+    ("account_statement.cursor", CURSOR_EXAMPLE),
+    ("account_statement.order", "asc"),
     ("account_statement.from", "2026-01-01"),
     ("account_statement.to", "2026-01-31"),
     ("action", "Restart the signer"),
@@ -142,6 +146,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("max", "500000000"),
     ("name", "ada"),
     ("networks", r#"["203.0.113.0/24"]"#),
+    ("next_cursor", CURSOR_EXAMPLE),
     ("node", NODE),
     ("origin", "strongroom.example.com/log"),
     ("passkey", r#"{"publicKey":{"challenge":"8Yt0cWqVhZ3m"}}"#),
@@ -175,6 +180,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("used", "50000000"),
     ("via", "token"),
     ("webhook", "accounting"),
+    ("webhook_messages.cursor", CURSOR_EXAMPLE),
     ("webhook_messages.state", "delivered"),
     ("witness_policy.response", "log …\nwitness …\ngroup witnesses 2 w1 w2 w3\nquorum witnesses\n"),
 ];

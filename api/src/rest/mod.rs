@@ -24,7 +24,7 @@ pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument};
 pub(crate) use projections::pascal_case;
-pub use projections::{Next, encoded, read_query};
+pub use projections::{encoded, read_query};
 pub use sessions::signing_in;
 
 use std::{

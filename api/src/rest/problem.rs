@@ -82,7 +82,9 @@ impl ProblemDocument {
             }
             ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
             ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
-            ApiError::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
+            ApiError::Malformed(_) | ApiError::InvalidField { .. } => {
+                new("malformed", "Malformed request", S::BAD_REQUEST)
+            }
             ApiError::KeyMissing => {
                 new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)
             }

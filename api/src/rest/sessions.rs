@@ -71,7 +71,7 @@ struct SessionView {
 #[derive(Serialize, ToSchema)]
 struct SessionList {
     /// The sessions, newest first.
-    items: Vec<SessionView>,
+    data: Vec<SessionView>,
 }
 
 /// New recovery codes. They are shown only once.
@@ -304,8 +304,8 @@ async fn sessions(
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
     let sessions = sign_in_state.sign_in.sessions(current.session.user).await?;
-    let items = sessions.iter().map(|session| SessionView::new(session, None)).collect();
-    Ok(Json(SessionList { items }))
+    let data = sessions.iter().map(|session| SessionView::new(session, None)).collect();
+    Ok(Json(SessionList { data }))
 }
 
 /// Ends all sessions of the caller.

@@ -374,7 +374,7 @@ async function freezable(field) {
   const text = chosen(field);
   if (/^[0-9a-f-]{36}$/i.test(text)) return { id: text, name: field.value };
   if (!text) throw new Error(`Type the ${field.name}’s name. Nothing is frozen yet.`);
-  const { items } = await act("GET", `/api/v1/${field.name}s?${new URLSearchParams({ q: text, limit: 2 })}`);
+  const { data: items } = await act("GET", `/api/v1/${field.name}s?${new URLSearchParams({ q: text, limit: 2 })}`);
   if (items.length !== 1) throw new Error(`${items.length ? "More than one" : "No"} ${field.name} has “${text}” in its name. Nothing is frozen yet.`);
   return { id: items[0][field.name], name: items[0].label ?? text };
 }

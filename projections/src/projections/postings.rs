@@ -173,6 +173,8 @@ pub struct StatementPage {
     pub lines: Vec<Row>,
     /// The row after which the next page begins, if there is one.
     pub next: Option<u64>,
+    /// The number of the last line, even if no page follows. `None` if the page is empty.
+    pub last: Option<u64>,
 }
 
 impl View<'_> {
@@ -203,7 +205,9 @@ impl View<'_> {
         };
         let closing = balance_after(scope.to)?;
         let days = Filter { since: scope.from, until: scope.to, ..of_account };
-        let (lines, next) = self.page(&POSTINGS, &days, page)?;
-        Ok(StatementPage { opening, closing, lines, next })
+        let found = self.row_page(&POSTINGS, &days, page)?;
+        let last = found.last;
+        let (lines, next) = found.into_parts();
+        Ok(StatementPage { opening, closing, lines, next, last })
     }
 }

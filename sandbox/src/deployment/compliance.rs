@@ -108,7 +108,7 @@ impl ComplianceServer {
         let process = serve(&binaries, &directory);
         desk.need_list("own");
         let has_it =
-            |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());
+            |lists: &Value| lists["data"].as_array().is_some_and(|items| !items.is_empty());
         desk.auditor().wait("/lists", TIMEOUT, has_it);
         let console = format!("http://localhost:{port}");
         Self { console, known_as, config, binaries, _process: process }

@@ -105,7 +105,7 @@ impl Desk {
     /// Waits until the server is connected to an enrolled signer.
     pub fn await_signer(&self, signer: &str) {
         self.initiator().wait("/signers", TIMEOUT, |page| {
-            let mut rows = page["items"].as_array().expect("a list").iter();
+            let mut rows = page["data"].as_array().expect("a list").iter();
             rows.any(|row| row["signer"] == signer && row["state"] == "active")
         });
     }

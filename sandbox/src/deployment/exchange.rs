@@ -108,7 +108,7 @@ impl Exchange {
         let client = desk.initiator();
         let addresses =
             client.get(&format!("/addresses?wallet={}&limit=500", own_funds.wallet)).ok();
-        let addresses = addresses["items"].as_array().expect("a list").iter();
+        let addresses = addresses["data"].as_array().expect("a list").iter();
         let accounts = addresses.filter_map(|address| address["account"].as_str());
         let row =
             |account: &str| client.get(&format!("/accounts/{account}")).ok()["account"].take();

@@ -47,7 +47,7 @@ impl Deployment {
         self.desk.enact(policy);
         self.server.add(&format!("\n[prices]\nfile = {signed:?}\n"));
         self.restart_server(|_| ());
-        let has_all = |page: &Value| page["items"].get(prices.len() - 1).is_some();
+        let has_all = |page: &Value| page["data"].get(prices.len() - 1).is_some();
         self.desk.auditor().wait("/prices", TIMEOUT, has_all);
         TestPrices { _process: process }
     }

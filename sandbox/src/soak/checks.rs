@@ -228,11 +228,11 @@ pub(super) fn everything_else(
     }
     let credited = client.get("/deposits?origin=balance").ok();
     let status = client.get("/reconciliation").ok();
-    if credited["items"][0].is_object() || status["surpluses"][0].is_object() {
+    if credited["data"][0].is_object() || status["surpluses"][0].is_object() {
         broken.push(format!("the chain has more than the ledger: {credited} {status}"));
     }
     let discrepancies = client.get("/discrepancies").ok();
-    if discrepancies["items"].as_array().is_none_or(|items| !items.is_empty()) {
+    if discrepancies["data"].as_array().is_none_or(|items| !items.is_empty()) {
         broken.push(format!("ledger and chain differ: {discrepancies}"));
     }
     let log = strongroom.log_file().display().to_string();

@@ -137,7 +137,7 @@ impl Contracts {
         let mined = RefCell::new(BTreeSet::new());
         let path = format!("/transactions?wallet={wallet}&limit=100");
         self.desk.initiator().wait(&path, TIMEOUT, |page| {
-            let transfers = page["items"].as_array().unwrap();
+            let transfers = page["data"].as_array().unwrap();
             for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
                 if mined.borrow_mut().insert(text(transfer, "txid")) {
                     self.node.mine(CONFIRMED_DEPTH);
@@ -172,7 +172,7 @@ impl Contracts {
     fn begin_deposit(&self) -> String {
         let call = self.desk.start_transfer(&self.deposit_request());
         self.desk.security_officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
-            page["items"].as_array().unwrap().iter().any(|transfer| transfer["allows"] == call)
+            page["data"].as_array().unwrap().iter().any(|transfer| transfer["allows"] == call)
         });
         call
     }
@@ -214,7 +214,7 @@ impl Contracts {
             &format!("/wallets?key={}", owner.key),
             TIMEOUT,
             |page| {
-                let mut holdings = page["items"][0]["holdings"].as_array().unwrap().iter();
+                let mut holdings = page["data"][0]["holdings"].as_array().unwrap().iter();
                 let holding = holdings.find(|holding| holding["asset"] == json!(asset(symbol)));
                 let sums = holding.map(|holding| &holding["custody"]);
                 sums.map_or(0, |sums| units(sums, "debits") - units(sums, "credits")) == expected
@@ -235,7 +235,7 @@ impl Contracts {
         // The gas for allowances leaves the fund's wallet, but the bank's account.
         let moves =
             self.desk.security_officer().get("/transactions?state=confirmed&limit=100").ok();
-        let gas_station: u128 = moves["items"]
+        let gas_station: u128 = moves["data"]
             .as_array()
             .unwrap()
             .iter()

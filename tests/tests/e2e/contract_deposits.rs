@@ -140,7 +140,7 @@ fn pay_clients(strongroom: &Deployment, house: &Custody, count: usize, gas: u64,
     let clients: Vec<_> = (0..count).map(|_| desk.neighbor(house)).collect();
     let batch: String = clients.iter().map(|client| call(CALL, &client.address, ETHER)).collect();
     send(node, None, &batch, 100 * ETHER, gas);
-    let rows = |page: &Value| page["items"].as_array().unwrap().clone();
+    let rows = |page: &Value| page["data"].as_array().unwrap().clone();
     desk.initiator().wait("/transactions?limit=500", TIMEOUT * 5, |page| {
         node.mine(1);
         // As the idle chain's base fee falls, what a sweep left of its max fee is swept too.
@@ -175,7 +175,7 @@ fn contract_payments_are_attested_credited_and_swept() {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     desk.initiator().wait("/deposits?state=credited", TIMEOUT, |page| {
         let is_forwarded = |row: &&Value| row["amount"] == "7" && row["origin"] == "payment";
-        page["items"].as_array().unwrap().iter().filter(is_forwarded).count() == 2
+        page["data"].as_array().unwrap().iter().filter(is_forwarded).count() == 2
     });
     assert_eq!(desk.available(&client.account), 7);
     strongroom.audit_and_stop();

@@ -417,7 +417,7 @@ fn two_of_three_signers_sign_and_one_alone_waits() {
     let path = "/signers";
     let client = walk.strongroom.desk.initiator();
     client.wait(path, TIMEOUT, |signers| {
-        let lost = signers["items"].as_array().unwrap().iter();
+        let lost = signers["data"].as_array().unwrap().iter();
         lost.filter(|signer| signer["state"] == "unreachable").count() == 2
     });
     let waiting = walk.strongroom.desk.wait_for(&transfer, &["approved", "signing"]);

@@ -67,7 +67,7 @@ fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, exchange: &Ex
     for account in &Exchange::client_accounts(desk, &exchange.ether)[..2] {
         let statement =
             client.get(&format!("/accounts/{}/statement", text(account, "account"))).ok();
-        let lines = statement["lines"].as_array().unwrap();
+        let lines = statement["data"].as_array().unwrap();
         assert_eq!(lines.len(), 2, "{statement}");
         for line in lines {
             let path = text(line, "receipt");

@@ -214,7 +214,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
 
     let anna = &hosts.laptops[0];
     let client = Client::new(&hosts.url(), &anna.directory.join("etc/strongroom-anna/token"));
-    assert_eq!(client.get("/keys").ok()["items"].as_array().unwrap().len(), 1);
+    assert_eq!(client.get("/keys").ok()["data"].as_array().unwrap().len(), 1);
     let [wallet, account, address] =
         ["wallet", "account", "address"].map(|name| text(&created, name));
     node.fund(&address, 50_000_000);

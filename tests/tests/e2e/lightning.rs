@@ -314,9 +314,9 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     // The institution must replace what this has cost its node.
     strongroom.reconcile();
     let discrepancies = mine_until(&strongroom, "/discrepancies", |discrepancies| {
-        discrepancies["items"][0].is_object()
+        discrepancies["data"][0].is_object()
     });
-    let balance = &discrepancies["items"][0]["kind"]["balance"];
+    let balance = &discrepancies["data"][0]["kind"]["balance"];
     let [chain, ledger] =
         ["chain", "ledger"].map(|side| text(balance, side).parse::<u128>().unwrap());
     assert!(chain < ledger, "{discrepancies}");

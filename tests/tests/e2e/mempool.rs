@@ -35,13 +35,13 @@ fn a_replaced_mempool_deposit_disappears_without_a_trace() {
     );
 
     let second = await_only(&node.must("bumpfee", json!([txid]))["txid"]);
-    assert_eq!(client.get("/deposits").ok()["items"], json!([]));
+    assert_eq!(client.get("/deposits").ok()["data"], json!([]));
     assert_eq!(desk.available(&custody.account), 0);
 
     node.mine(CONFIRMED_DEPTH);
     desk.await_available(&custody.account, 100_000_000);
     let deposits = client.get("/deposits").ok();
-    assert_eq!(deposits["items"].as_array().unwrap().len(), 1);
-    assert_eq!(deposits["items"][0]["deposit"], second["deposit"]);
+    assert_eq!(deposits["data"].as_array().unwrap().len(), 1);
+    assert_eq!(deposits["data"][0]["deposit"], second["deposit"]);
     assert_eq!(client.get("/unconfirmed-deposits").ok(), json!([]));
 }

@@ -86,7 +86,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let remark = json!({ "epoch": 1, "remark": "confirmed", "reason": "derived again" });
     auditor.post("/reserves/remarks", &remark).ok();
     auditor
-        .wait("/reserve-remarks", TIMEOUT, |remarks| remarks["items"][0]["remark"] == "confirmed");
+        .wait("/reserve-remarks", TIMEOUT, |remarks| remarks["data"][0]["remark"] == "confirmed");
     strongroom.server.stop();
 
     let receipt = directory.join("epoch.receipt");

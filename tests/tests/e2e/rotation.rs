@@ -28,7 +28,7 @@ fn rotation_transfers(strongroom: &Deployment, wallet: &str) -> Vec<(String, Str
     let path = format!("/transactions?wallet={wallet}");
     let page = strongroom.desk.initiator().get(&path).ok();
     let id_and_state = |item: &Value| (text(item, "transaction"), text(item, "state"));
-    page["items"].as_array().unwrap().iter().map(id_and_state).collect()
+    page["data"].as_array().unwrap().iter().map(id_and_state).collect()
 }
 
 /// Mines blocks until `done`, and kills the server whenever a rotation transfer has changed its state.

@@ -81,7 +81,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 5_000_000);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.desk.await_alert("surplus_uncredited");
-    assert_eq!(officer.get("/discrepancies").ok()["items"], json!([]));
+    assert_eq!(officer.get("/discrepancies").ok()["data"], json!([]));
     strongroom.audit_and_stop();
 }
 
@@ -99,12 +99,12 @@ fn a_surplus_is_credited_and_a_shortfall_is_recorded() {
     strongroom.desk.await_available(&custody.account, 2 * paid);
     let officer = strongroom.desk.security_officer();
     let deposits = officer.get("/deposits").ok();
-    assert_eq!(deposits["items"][1]["origin"], "balance", "{deposits}");
+    assert_eq!(deposits["data"][1]["origin"], "balance", "{deposits}");
 
     strongroom.networks.ethereum.set_balance(&custody.address, paid);
     strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
-    let page = officer.wait("/discrepancies", TIMEOUT, |page: &Value| page["items"][0].is_object());
-    let discrepancy = &page["items"][0];
+    let page = officer.wait("/discrepancies", TIMEOUT, |page: &Value| page["data"][0].is_object());
+    let discrepancy = &page["data"][0];
     let named = json!([{ "address": custody.address, "amount": paid.to_string() }]);
     assert_eq!(discrepancy["kind"]["balance"]["largest"], named);
     let path = format!("/discrepancies/{}/resolve", text(discrepancy, "discrepancy"));

@@ -9,13 +9,16 @@ use strongroom_projections::{Column, ENTRIES, Kind, Projection};
 
 use super::csv;
 use crate::{
-    application::{Detail, columns, key_column},
+    application::{Detail, LIST_OBJECT, columns, key_column},
     projections::{ENDPOINTS, Endpoint},
     rest::document::reference,
 };
 
 /// An id, for examples.
 pub(in crate::rest) const ID: &str = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f";
+
+/// A cursor, for examples.
+pub(in crate::rest) const CURSOR_EXAMPLE: &str = "WzEyMDAsbnVsbF0";
 
 type Schemas = Map<String, Value>;
 
@@ -42,22 +45,24 @@ fn newest(endpoint: &Endpoint) -> Value {
 
 fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     let row = pascal_case(endpoint.projection.row);
-    let items = json!({
-        "type": "array", "items": reference(&row),
-        "description": "The rows, oldest first unless `newest_first` or `sort` is set.",
-    });
-    let next = json!({
-        "type": ["integer", "null"], "examples": [1200],
-        "description": "If there are more rows: the value of `after` that returns them.",
-    });
-    let next_value = json!({
-        "type": ["string", "null"], "examples": ["50000000"],
-        "description": "If the list is sorted by a column: the value of `after_value` for these rows.",
+    let properties = json!({
+        "object": { "type": "string", "examples": [LIST_OBJECT], "description": "Always `list`." },
+        "data": {
+            "type": "array", "items": reference(&row),
+            "description": "The rows, oldest first unless `order` or `sort` is set.",
+        },
+        "has_more": {
+            "type": "boolean", "examples": [true],
+            "description": "Whether more rows follow already.",
+        },
+        "next_cursor": {
+            "type": "string", "examples": [CURSOR_EXAMPLE],
+            "description": "The value of `cursor` that continues the list, now or later.",
+        },
     });
     let page = json!({
-        "type": "object", "description": "Some rows, and where the next ones begin.",
-        "properties": { "items": items, "next": next, "next_value": next_value },
-        "required": ["items"],
+        "type": "object", "description": "A page of a list.", "properties": properties,
+        "required": ["object", "data", "has_more", "next_cursor"],
     });
     schemas.insert(format!("{row}Page"), page);
     let content = json!({
@@ -82,19 +87,19 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
 
 static PAGING: &[Column] = &[
     Column::integer("limit", "The most rows to return: 1 to 500. Default: 100."),
-    Column::integer("after", "Continues after this row: `next` of the response before."),
-    Column::boolean(
-        "newest_first",
-        "Whether to begin with the newest row, or with the highest value of `sort`. Default: false.",
+    Column::text(
+        "cursor",
+        CURSOR_EXAMPLE,
+        "Continues the list: `next_cursor` of the previous response. Keep the other parameters.",
+    ),
+    Column::one_of(
+        "order",
+        &["asc", "desc"],
+        "`desc` begins with the newest row, or with the highest value of `sort`. Default: `asc`.",
     ),
 ];
 
 static SORT: Column = Column::text("sort", "amount", "Sorts the rows by this column:");
-static AFTER_VALUE: Column = Column::text(
-    "after_value",
-    "50000000",
-    "If the list is sorted: `next_value` of the response before, together with `after`.",
-);
 
 /// The parameters by which callers can sort. None, if the list has no such column.
 fn sorting(endpoint: &Endpoint) -> Vec<Value> {
@@ -102,8 +107,7 @@ fn sorting(endpoint: &Endpoint) -> Vec<Value> {
     let names: Vec<_> = endpoint.sortable().map(|column| format!("`{}`", column.name)).collect();
     let description = format!("{} {}.", SORT.description, names.join(", "));
     let sort = Column { example: first.name, ..SORT };
-    let after_value = parameter(&AFTER_VALUE, AFTER_VALUE.description);
-    vec![parameter(&sort, &description), after_value]
+    vec![parameter(&sort, &description)]
 }
 
 const BELONGS: &str = "what belongs to it: of each list at most the newest 500";

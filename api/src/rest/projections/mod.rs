@@ -5,7 +5,7 @@ mod document;
 pub(super) mod statements;
 
 pub(crate) use document::pascal_case;
-pub(super) use document::{ID, describe_projections, example};
+pub(super) use document::{CURSOR_EXAMPLE, ID, describe_projections, example};
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -19,8 +19,8 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use serde_json::{Value, json};
-use strongroom_projections::{Filter, Projection, Row, Sort};
+use serde_json::json;
+use strongroom_projections::{Filter, Projection, Row, RowPage};
 
 use super::{
     Problem, Shared,
@@ -28,7 +28,9 @@ use super::{
     negotiation::Preference,
 };
 use crate::{
-    application::{Application, Paging, as_written, key_column},
+    application::{
+        Application, InvalidCursor, LIST_OBJECT, ListOrder, Paging, as_written, key_column,
+    },
     caller::Caller,
     failure::ApiError,
     projections::{ENDPOINTS, Endpoint},
@@ -51,25 +53,26 @@ pub(super) fn routes() -> Router<Shared> {
                 let (filter, paging) = read_query(endpoint, &parameters)?;
                 let page = paging.page()?;
                 let sort = filter.sort.clone();
-                let (rows, next) =
-                    application.rows(&caller, endpoint.projection, filter, page).await?;
-                let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
+                let found =
+                    application.row_page(&caller, endpoint.projection, filter, page).await?;
+                let cursor = paging.cursor.advance(&found, sort.as_ref()).to_string();
                 if wants_csv(&headers) {
+                    let next = found.has_more.then_some(cursor.as_str());
                     return Ok(csv_page(
                         &application,
                         endpoint.projection,
-                        &rows,
-                        next.as_ref(),
+                        &found.rows,
+                        next,
                         &uri,
                     ));
                 }
-                Ok::<_, Problem>(json_page(&rows, next.as_ref()))
+                Ok::<_, Problem>(json_page(&found, &cursor))
             };
         let item = move |State(application): State<Application>,
                          caller: Caller,
                          Id(id): Id<String>| async move {
             if let Some(key) = endpoint.projection.column(key_column(endpoint.projection)) {
-                key.parse(&id).map_err(|error| ApiError::Malformed(error.to_string()))?;
+                key.parse(&id).map_err(|error| ApiError::invalid_field("id", error))?;
             }
             let item = application.item(&caller, endpoint.projection, endpoint.details, id).await?;
             Ok::<_, Problem>(Json(item))
@@ -83,43 +86,20 @@ pub(super) fn routes() -> Router<Shared> {
     })
 }
 
-/// Where the next page begins: after the last row of the page before. Rows can have the same value, so a sorted list
-/// needs both.
-pub struct Next {
-    after: u64,
-    /// What the last row has in the column by which the list is sorted.
-    value: Option<String>,
+fn json_page(page: &RowPage, next_cursor: &str) -> Response {
+    let list = json!({
+        "object": LIST_OBJECT, "data": page.rows, "has_more": page.has_more,
+        "next_cursor": next_cursor,
+    });
+    Json(list).into_response()
 }
 
-impl Next {
-    /// `after` and `rows` are those of the page before.
-    pub fn new(after: u64, rows: &[Row], sort: Option<&Sort>) -> Self {
-        let value = sort.map(|sort| match rows.last().map(|row| row.get(sort.column)) {
-            None | Some(Value::Null) => String::new(),
-            Some(Value::String(text)) => text.clone(),
-            Some(other) => other.to_string(),
-        });
-        Self { after, value }
-    }
-
-    /// The parameters with which callers get the page.
-    pub fn query(&self) -> String {
-        let value = self.value.as_ref().map(|value| format!("&after_value={}", encoded(value)));
-        format!("after={}{}", self.after, value.unwrap_or_default())
-    }
-}
-
-fn json_page(rows: &[Row], next: Option<&Next>) -> Response {
-    let after = next.map(|next| next.after);
-    let value = next.and_then(|next| next.value.as_ref());
-    Json(json!({ "items": rows, "next": after, "next_value": value })).into_response()
-}
-
+/// `next` is the cursor of the next page, if there is one.
 fn csv_page(
     application: &Application,
     projection: &Projection,
     rows: &[Row],
-    next: Option<&Next>,
+    next: Option<&str>,
     uri: &Uri,
 ) -> Response {
     let link = next.map(|next| [(LINK, format!("<{}>; rel=\"next\"", next_page(uri, next)))]);
@@ -136,11 +116,10 @@ pub fn read_query(
     let mut filter = Filter::default();
     let mut paging = Paging::default();
     let mut sort = None;
-    let mut after_value = None;
     let mut given = BTreeSet::new();
     for (name, value) in parameters {
         if !given.insert(name.as_str()) {
-            return Err(ApiError::Malformed(format!("{name} is given twice: give it once")));
+            return Err(ApiError::invalid_field(name, "it is given twice, but expected once"));
         }
         let is_lookup = endpoint.lookups().any(|lookup| lookup.name == name);
         match name.as_str() {
@@ -153,18 +132,19 @@ pub fn read_query(
                 filter.until = Some(parse(name, value, "a day such as 2026-01-31")?);
             }
             "limit" => paging.limit = Some(parse(name, value, "1 to 500")?),
-            "after" => paging.after = Some(parse(name, value, "a number")?),
-            "newest_first" => paging.newest_first = Some(parse(name, value, "true or false")?),
+            "cursor" => paging.cursor = value.parse().map_err(invalid_cursor)?,
+            "order" if value == "asc" => paging.order = ListOrder::Asc,
+            "order" if value == "desc" => paging.order = ListOrder::Desc,
+            "order" => return Err(unexpected(name, value, "`asc` or `desc`")),
             "sort" => {
                 let column = endpoint.sortable().find(|column| column.name == value);
                 sort = Some(column.ok_or_else(|| unsorted(endpoint, value))?);
             }
-            "after_value" => after_value = Some(value.as_str()),
             _ => {
                 let column = endpoint.filters().find(|column| column.name == name);
                 let column = column.ok_or_else(|| unknown(endpoint, name))?;
                 let value =
-                    column.parse(value).map_err(|error| ApiError::Malformed(error.to_string()))?;
+                    column.parse(value).map_err(|error| ApiError::invalid_field(name, error))?;
                 filter.cells.push((column.name, value));
             }
         }
@@ -173,33 +153,39 @@ pub fn read_query(
         filter.cells.push((column, value.into()));
     }
     if let Some(column) = sort {
-        // Rows without a label have no value, and forms send no empty fields.
-        let after = paging.after.map(|_| column.parse(after_value.unwrap_or_default()));
-        let after = after.transpose().map_err(|error| ApiError::Malformed(error.to_string()))?;
+        let after = paging.cursor.sort_value().map_err(invalid_cursor)?;
+        let after = after.map(|value| column.parse(value)).transpose();
+        let after = after.map_err(|_| invalid_cursor(InvalidCursor))?;
         filter = filter.sorted_by(column.name, after);
     }
     Ok((filter, paging))
 }
 
 fn parse<T: std::str::FromStr>(name: &str, value: &str, expected: &str) -> Result<T, ApiError> {
-    let malformed = |_| ApiError::Malformed(format!("{name} can't be `{value}`: use {expected}"));
-    value.parse().map_err(malformed)
+    value.parse().map_err(|_| unexpected(name, value, expected))
+}
+
+fn unexpected(name: &str, value: &str, expected: &str) -> ApiError {
+    ApiError::invalid_field(name, format!("expected {expected}, but got `{value}`"))
+}
+
+fn invalid_cursor(error: InvalidCursor) -> ApiError {
+    ApiError::invalid_field("cursor", error)
 }
 
 fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
     let mut parameters: Vec<_> =
         endpoint.filters().chain(endpoint.lookups()).map(|column| column.name).collect();
-    parameters.extend(["limit", "after", "newest_first", "sort", "after_value"]);
-    ApiError::Malformed(format!(
-        "there is no parameter `{name}` here: use {}",
-        parameters.join(", ")
-    ))
+    parameters.extend(["limit", "cursor", "order", "sort"]);
+    let problem = format!("unknown parameter, expected one of {}", parameters.join(", "));
+    ApiError::invalid_field(name, problem)
 }
 
 fn unsorted(endpoint: &Endpoint, name: &str) -> ApiError {
     let columns: Vec<_> = endpoint.sortable().map(|column| column.name).collect();
     let columns = if columns.is_empty() { "nothing".to_owned() } else { columns.join(", ") };
-    ApiError::Malformed(format!("this list can't be sorted by `{name}`, but by {columns}"))
+    let problem = format!("this list can't be sorted by `{name}`, but by {columns}");
+    ApiError::invalid_field("sort", problem)
 }
 
 /// A caller who likes both formats equally, or neither, gets JSON.
@@ -209,16 +195,12 @@ fn wants_csv(headers: &HeaderMap) -> bool {
     csv.weight > 0 && csv > json
 }
 
-/// The same list, after a row.
-fn next_page(uri: &Uri, next: &Next) -> String {
+/// The same list, from a cursor on.
+fn next_page(uri: &Uri, cursor: &str) -> String {
     let parameters = uri.query().unwrap_or_default().split('&');
-    let is_kept = |parameter: &&str| {
-        !parameter.is_empty()
-            && !parameter.starts_with("after=")
-            && !parameter.starts_with("after_value=")
-    };
+    let is_kept = |parameter: &&str| !parameter.is_empty() && !parameter.starts_with("cursor=");
     let kept: String = parameters.filter(is_kept).flat_map(|parameter| [parameter, "&"]).collect();
-    format!("{}?{kept}{}", uri.path(), next.query())
+    format!("{}?{kept}cursor={cursor}", uri.path())
 }
 
 /// Percent-encodes everything but unreserved characters (RFC 3986, section 2.3).

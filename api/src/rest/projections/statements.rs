@@ -11,9 +11,9 @@ use strongroom_domain::{AccountId, Date};
 use strongroom_projections::{POSTINGS, StatementScope};
 use utoipa::IntoParams;
 
-use super::{Next, csv_page, wants_csv};
+use super::{csv_page, wants_csv};
 use crate::{
-    application::{AccountStatement, Application, Paging},
+    application::{AccountStatement, Application, ListCursor, ListOrder, Paging},
     caller::Caller,
     rest::{
         Problem,
@@ -34,10 +34,12 @@ pub(in crate::rest) struct ReadStatement {
     to: Option<Date>,
     /// The most lines to return: 1 to 500. Default: 100.
     limit: Option<u32>,
-    /// Continues after this line: `next` of the response before.
-    after: Option<u64>,
-    /// Begins with the newest line. Default: false.
-    newest_first: Option<bool>,
+    /// Continues the list: `next_cursor` of the previous response.
+    #[param(value_type = Option<String>)]
+    cursor: Option<ListCursor>,
+    /// `asc` (the default) begins with the oldest line, and `desc` with the newest.
+    #[param(value_type = Option<String>)]
+    order: Option<ListOrder>,
 }
 
 /// Returns an account's statement: its opening and closing balance, and every change between them.
@@ -55,15 +57,16 @@ pub(in crate::rest) async fn account_statement(
     headers: HeaderMap,
     QueryParameters(query): QueryParameters<ReadStatement>,
 ) -> Result<Response, Problem> {
-    let ReadStatement { from, to, limit, after, newest_first } = query;
-    let page = Paging { limit, after, newest_first }.page()?;
+    let ReadStatement { from, to, limit, cursor, order } = query;
+    let (cursor, order) = (cursor.unwrap_or_default(), order.unwrap_or_default());
+    let page = Paging { limit, cursor, order }.page()?;
     let scope = StatementScope { account, from, to };
     let statement = application.account_statement(&caller, scope, page).await?;
     if !wants_csv(&headers) {
         return Ok(Json(statement).into_response());
     }
-    let next = statement.next.map(|last| Next::new(last, &statement.lines, None));
-    Ok(csv_page(&application, &POSTINGS, &statement.lines, next.as_ref(), &uri))
+    let next = statement.has_more.then_some(statement.next_cursor.as_str());
+    Ok(csv_page(&application, &POSTINGS, &statement.data, next, &uri))
 }
 
 /// The posting among the events of an entry.

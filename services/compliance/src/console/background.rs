@@ -91,11 +91,11 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
         "transactions?state=confirmed&client"
     };
     let client = payment.details.client;
-    let path = format!("/api/v1/{filter}={client}&newest_first=true&limit={MAX_PAST_PAYMENTS}");
+    let path = format!("/api/v1/{filter}={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
     let report = timeout(REPORT_TIMEOUT, site.custody.report(&path)).await;
     let report = report.ok().and_then(Result::ok).unwrap_or_default();
     let tokens = site.custody.read(State::tokens);
-    let rows = report.get("items").and_then(Value::as_array);
+    let rows = report.get("data").and_then(Value::as_array);
     let summary = rows.and_then(|rows| summarize(&tokens, payment, rows));
     summary.unwrap_or_else(|| "Unknown, because the custody server didn’t say.".to_owned())
 }

@@ -99,7 +99,7 @@ async fn approval_messages_are_given_for_open_proposals_and_for_each_vote() {
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
     assert!(for_ada.text("approval_message").contains(&format!("I, approver {ada},")));
     let waiting = server.get(&bob, "/approvals").await;
-    assert_eq!(waiting.body["items"].as_array().unwrap().len(), 1);
+    assert_eq!(waiting.body["data"].as_array().unwrap().len(), 1);
     let shown = server.get(&bob, &path).await;
     let id = shown.body["proposal"]["subject"]["transfer"]["intent"]["transfer"].clone();
     let cancel = format!("/transactions/{}/cancel", id.as_str().unwrap());
@@ -109,7 +109,7 @@ async fn approval_messages_are_given_for_open_proposals_and_for_each_vote() {
     assert!(closed.body["approval_message"].is_null());
     assert_eq!(closed.body["proposal"]["state"], "canceled");
     let waiting = server.get(&bob, "/approvals").await;
-    assert_eq!(waiting.body["items"], json!([]));
+    assert_eq!(waiting.body["data"], json!([]));
     server.stop().await;
 }
 
@@ -146,7 +146,7 @@ async fn the_address_of_a_held_deposit_can_have_its_usual_form() {
     let deposits = server.get(&officer, "/deposits").await;
     let propose = async |to: &str| {
         let question = json!({
-            "deposit": deposits.body["items"][0]["deposit"], "ending": "returned", "to": to,
+            "deposit": deposits.body["data"][0]["deposit"], "ending": "returned", "to": to,
             "record": "07".repeat(32),
         });
         let body = json!({ "subject": { "hold_deposit": question } });

@@ -173,14 +173,14 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     let transaction = response.text("transaction");
     // Lists contain the client's own account, and nothing of others.
     assert_eq!(server.get(&token, &format!("/accounts/{own}")).await.status, 200);
-    let listed = server.get(&token, "/accounts").await.body["items"].clone();
+    let listed = server.get(&token, "/accounts").await.body["data"].clone();
     assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
     assert_eq!(listed[0]["account"], own);
     for path in ["/transactions", "/deposits", &format!("/transactions?account={other}")] {
         let listed = server.get(&token, path).await;
-        assert_eq!(listed.body["items"], json!([]), "{path}: {listed:?}");
+        assert_eq!(listed.body["data"], json!([]), "{path}: {listed:?}");
         let others = server.get(&ian, path).await;
-        assert_ne!(others.body["items"], json!([]), "{path}: there is something to find");
+        assert_ne!(others.body["data"], json!([]), "{path}: there is something to find");
     }
     // Another client's data looks as if it didn't exist.
     for path in [format!("/accounts/{other}"), format!("/transactions/{transaction}")] {
@@ -217,14 +217,14 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     for query in [
         "{ balances { asset } }",
         "{ events { items { payload } } }",
-        "{ approvals { items { proposal } } }",
-        "{ wallets { items { wallet } } }",
+        "{ approvals { data { proposal } } }",
+        "{ wallets { data { wallet } } }",
     ] {
         let result = server.graphql(&token, query).await;
         assert_eq!(rules(&result), ["role_missing"], "{query}: {result}");
     }
-    let listed = server.graphql(&token, "{ accounts { items { account } } }").await;
-    assert_eq!(listed["data"]["accounts"]["items"], json!([{ "account": own }]), "{listed}");
+    let listed = server.graphql(&token, "{ accounts { data { account } } }").await;
+    assert_eq!(listed["data"]["accounts"]["data"], json!([{ "account": own }]), "{listed}");
     server.stop().await;
 }
 
@@ -251,18 +251,20 @@ async fn a_token_for_one_client_gets_full_pages() {
     let mut pages = Vec::new();
     loop {
         let page = server.get(&token, &path).await.body;
-        pages.push(page["items"][0]["account"].clone());
-        let Some(next) = page["next"].as_u64() else { break };
-        path = format!("/accounts?limit=1&after={next}");
+        pages.push(page["data"][0]["account"].clone());
+        if page["has_more"] == false {
+            break;
+        }
+        path = format!("/accounts?limit=1&cursor={}", page["next_cursor"].as_str().unwrap());
     }
     assert_eq!(pages, own);
     let whole = server.get(&token, "/accounts?limit=3").await.body;
-    assert_eq!((whole["items"].as_array().unwrap().len(), &whole["next"]), (3, &Value::Null));
+    assert_eq!((whole["data"].as_array().unwrap().len(), &whole["has_more"]), (3, &json!(false)));
     // Another client's accounts are missing even if the filter names the client.
     let accounts = server.get(&ian, "/accounts").await.body;
-    let another = &accounts["items"][0]["client"];
+    let another = &accounts["data"][0]["client"];
     let named =
         server.get(&token, &format!("/accounts?client={}", another.as_str().unwrap())).await;
-    assert_eq!((&named.body["items"], &named.body["next"]), (&json!([]), &Value::Null));
+    assert_eq!((&named.body["data"], &named.body["has_more"]), (&json!([]), &json!(false)));
     server.stop().await;
 }

@@ -20,14 +20,14 @@ async fn reads_and_mutations_are_those_of_rest() {
         "{{ me {{ roles }} wallet(id: \"{}\") {{ wallet {{ network }} addresses {{ path }} }}
             account(id: \"{}\") {{ account {{ available }} }} balances {{ balanced }}
             governance {{ genesis }} policy {{ version }} logHead {{ position }}
-            keys(limit: 5) {{ items {{ state }} }} approvals {{ items {{ proposal }} }} }}",
+            keys(limit: 5) {{ data {{ state }} }} approvals {{ data {{ proposal }} }} }}",
         home.wallet, home.account
     );
     let result = server.graphql(&eve, &query).await;
     assert!(result["errors"].is_null(), "{result}");
     assert_eq!(result["data"]["account"]["account"]["available"], "100000000");
     assert_eq!(result["data"]["governance"]["genesis"], home.genesis);
-    assert_eq!(result["data"]["keys"]["items"].as_array().unwrap().len(), 3);
+    assert_eq!(result["data"]["keys"]["data"].as_array().unwrap().len(), 3);
     let pay = |to| {
         let request = payment(home.account, home.wallet, 5000, to);
         format!(
@@ -78,15 +78,15 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
     let response = server.post(&ian, "/transactions", "t", &request).await;
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     let query = format!(
-        "{{ accounts(client: {}, limit: 5) {{ items {{ account transactions(limit: 5) {{ items {{ \
+        "{{ accounts(client: {}, limit: 5) {{ data {{ account transactions(limit: 5) {{ data {{ \
          transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ approvalMessage }} }} }} }} }} }}",
         account.body["account"]["client"]
     );
     let result = server.graphql(&home.token("eve"), &query).await;
     assert!(result["errors"].is_null(), "{result}");
-    let found_account = &result["data"]["accounts"]["items"][0];
+    let found_account = &result["data"]["accounts"]["data"][0];
     assert_eq!(found_account["account"], json!(home.account));
-    let transfer = &found_account["transactions"]["items"][0];
+    let transfer = &found_account["transactions"]["data"][0];
     assert_eq!(transfer["transaction"], response.body["transaction"], "{result}");
     assert_eq!(transfer["walletDetails"]["wallet"]["network"], "litecoin-regtest");
     assert!(transfer["proposalDetails"]["approvalMessage"].is_string(), "{result}");
@@ -99,16 +99,16 @@ async fn queries_that_are_too_deep_or_too_wide_are_refused() {
     let limits = "[limits]\ngraphql_depth = 3\ngraphql_complexity = 50\n";
     let server = home.serve_with(limits).await;
     let eve = home.token("eve");
-    let deep = "{ transactions(limit: 1) { items { initiator } } }";
+    let deep = "{ transactions(limit: 1) { data { initiator } } }";
     assert!(server.graphql(&eve, deep).await["errors"].is_null());
-    let deeper = "{ wallets(limit: 1) { items { custody { debits } } } }";
+    let deeper = "{ wallets(limit: 1) { data { custody { debits } } } }";
     let refused = server.graphql(&eve, deeper).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("deep"), "{refused}");
-    let wide = "{ wallets(limit: 500) { items { wallet } } }";
+    let wide = "{ wallets(limit: 500) { data { wallet } } }";
     let refused = server.graphql(&eve, wide).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("complex"), "{refused}");
     // A variable's default counts too.
-    let wide = "query Q($rows: Int = 500) { wallets(limit: $rows) { items { wallet } } }";
+    let wide = "query Q($rows: Int = 500) { wallets(limit: $rows) { data { wallet } } }";
     let refused = server.graphql(&eve, wide).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("complex"), "{refused}");
     server.stop().await;

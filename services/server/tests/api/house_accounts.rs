@@ -36,7 +36,7 @@ async fn a_client_has_accounts_of_only_one_kind() {
     let result = server.graphql(&ian, &mutation).await;
     assert_eq!(result["data"]["openAccount"]["kind"], "house", "{result}");
     let listed = server.get(&ian, "/accounts?kind=house").await;
-    assert_eq!(listed.body["items"].as_array().unwrap().len(), 2);
+    assert_eq!(listed.body["data"].as_array().unwrap().len(), 2);
     server.stop().await;
 }
 
@@ -71,7 +71,7 @@ async fn own_funds_are_not_owed_to_clients() {
     assert_eq!(balances[0]["balanced"], true);
     for (account, kind) in [(payer, "client"), (HOUSE_LTC, "house")] {
         let statement = server.get(&eve, &format!("/accounts/{account}/statement")).await.body;
-        assert_eq!([&statement["kind"], &statement["lines"][0]["account_kind"]], [kind, kind]);
+        assert_eq!([&statement["kind"], &statement["data"][0]["account_kind"]], [kind, kind]);
     }
     server.stop().await;
 }

@@ -111,7 +111,7 @@ impl AwaitedDeposit {
         let matches = |row: &Value| row["deposit"] == id && row.pointer(pointer) == Some(&expected);
         for _ in 0..1000 {
             let page = server.get(token, "/deposits").await.body;
-            if page["items"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
+            if page["data"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;

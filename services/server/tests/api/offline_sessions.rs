@@ -101,7 +101,7 @@ async fn a_medium_begins_after_the_last_recorded_offline_session() {
     assert_eq!((scanned.status, &scanned.body["offline_session"]), (201, &json!(1)), "{scanned:?}");
     assert_eq!(server.get(&ian, "/log/head").await, end, "nothing was appended");
     let listed = server.get(&ian, "/offline-sessions").await;
-    assert_eq!(listed.body["items"][0]["seal"], "004417", "{listed:?}");
+    assert_eq!(listed.body["data"][0]["seal"], "004417", "{listed:?}");
     let next = server.get(&ian, &format!("{medium}?small=true")).await;
     assert_eq!(next.body["after"], json!(head.position));
     server.stop().await;

@@ -129,7 +129,7 @@ async fn a_book_transfer_takes_effect_once() {
     let first = server.post(&ian, "/proposals", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
     let open = server.get(&home.token("bob"), "/approvals").await;
-    assert_eq!(open.body["items"][0]["proposal"], first.body["proposal"]);
+    assert_eq!(open.body["data"][0]["proposal"], first.body["proposal"]);
     reach_quorum(&home, &server, &first.text("proposal")).await;
     let second = server.post(&ian, "/proposals", "second", &body).await;
     second.is_problem(422, "refused/id_taken");
@@ -167,7 +167,7 @@ async fn a_posting_tells_a_webhook_its_cause_and_amount() {
     let server = home.serve_with(&config).await;
     let ian = home.token("ian");
     let (_, credited) = came.recv().await.unwrap();
-    let deposit = &server.get(&ian, "/deposits").await.body["items"][0];
+    let deposit = &server.get(&ian, "/deposits").await.body["data"][0];
     assert_eq!(credited["data"]["ids"]["deposit"], deposit["deposit"]);
     assert_eq!(credited["data"]["payload"]["entries"][0]["amount"], deposit["amount"]);
     let (_, buyer) = token_for_one_client(&home, &server).await;
@@ -186,7 +186,7 @@ async fn a_deposit_is_hidden_from_other_clients() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let listed = &server.get(&ian, "/deposits").await.body["items"][0];
+    let listed = &server.get(&ian, "/deposits").await.body["data"][0];
     let path = format!("/deposits/{}", listed["deposit"].as_str().unwrap());
     assert_eq!(&server.get(&ian, &path).await.body, listed);
     let (limited, _) = token_for_one_client(&home, &server).await;

@@ -189,7 +189,7 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     add_withdrawals(&home.path("data/read.db"), copies);
     let server = home.serve().await;
     let deposits = server.get(&eve, "/deposits").await;
-    let deposit = format!("/deposits/{}", deposits.body["items"][0]["deposit"].as_str().unwrap());
+    let deposit = format!("/deposits/{}", deposits.body["data"][0]["deposit"].as_str().unwrap());
     for path in paths(&transfer).into_iter().chain([deposit]) {
         let reader = if path.starts_with("/withdrawals/new") { &ian } else { &eve };
         let started = Instant::now();

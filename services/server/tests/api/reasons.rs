@@ -79,9 +79,9 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     assert_eq!(verdict["reason"]["code"], "above_highest_tier");
     let amount = json!({ "asset": USDC, "amount": "6520000", "amount_decimal": "6.520000" });
     assert_eq!(verdict["reason"]["params"]["amount"], amount);
-    let query = "{ transactions(limit: 1) { items { reason { code params message } } } }";
+    let query = "{ transactions(limit: 1) { data { reason { code params message } } } }";
     let listed = server.graphql(&ian, query).await;
-    assert_eq!(listed["data"]["transactions"]["items"][0]["reason"], *reason, "{listed}");
+    assert_eq!(listed["data"]["transactions"]["data"][0]["reason"], *reason, "{listed}");
     server.stop().await;
 }
 

@@ -113,7 +113,7 @@ async fn signers_show_whether_their_build_is_admitted() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
-    assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], true);
+    assert_eq!(server.get(&eve, "/signers").await.body["data"][0]["admitted"], true);
     assert!(!server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
 
     let builds = json!({ "7e".repeat(32): "1.0.0" });
@@ -127,7 +127,7 @@ async fn signers_show_whether_their_build_is_admitted() {
     }
 
     assert_eq!(server.get(&eve, "/governance").await.body["builds"], builds);
-    assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], false);
+    assert_eq!(server.get(&eve, "/signers").await.body["data"][0]["admitted"], false);
     assert!(server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
     server.stop().await;
 }

@@ -65,10 +65,10 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
     let first = server.get(&eve, &format!("{path}?from=2020-01-01&limit=1")).await;
     let figures = ["from", "opening", "closing"].map(|name| first.text(name));
     assert_eq!(figures, ["2020-01-01", "0", "99999993"]);
-    assert_eq!(first.body["lines"][0]["received"], "100000000");
-    let rest = format!("{path}?after={}", first.body["next"]);
+    assert_eq!(first.body["data"][0]["received"], "100000000");
+    let rest = format!("{path}?cursor={}", first.text("next_cursor"));
     let second = server.get(&eve, &rest).await.body;
-    assert_eq!((&second["lines"][0]["paid"], &second["next"]), (&json!("7"), &json!(null)));
+    assert_eq!((&second["data"][0]["paid"], &second["has_more"]), (&json!("7"), &json!(false)));
     let bearer = format!("Bearer {eve}");
     let headers = [("authorization", bearer.as_str()), ("accept", "text/csv")];
     let csv = server.send("GET", &format!("/api/v1{rest}"), &headers, "").await;
@@ -89,8 +89,8 @@ async fn a_client_gets_the_receipts_of_their_own_lines_only() {
     let (server, _witnesses) = witnessed(&home, "").await;
     let buyer = buyers_token(&home);
     let statement = server.get(&buyer, &format!("/accounts/{BUYERS_ACCOUNT}/statement")).await;
-    assert_eq!(server.get(&buyer, "/postings").await.body["items"], statement.body["lines"]);
-    let line = &statement.body["lines"][0];
+    assert_eq!(server.get(&buyer, "/postings").await.body["data"], statement.body["data"]);
+    let line = &statement.body["data"][0];
     let text = server.raw(line["receipt"].as_str().unwrap(), Some(&buyer)).await.text();
     let receipt: Receipt = text.parse().unwrap();
     let checked = receipt.verify(&policy(&server, &home).await).unwrap();

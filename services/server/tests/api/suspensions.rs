@@ -71,7 +71,7 @@ async fn credentials_from_before_a_suspension_never_work_again() {
     for path in [path.as_str(), "/accounts", "/transactions"] {
         assert_eq!(server.get(&stolen, path).await.status, 403, "{path}");
     }
-    let result = server.graphql(&stolen, "{ accounts { items { account } } }").await;
+    let result = server.graphql(&stolen, "{ accounts { data { account } } }").await;
     assert!(result["data"]["accounts"].is_null(), "{result}");
     assert_eq!(server.get(&stolen, "/me").await.body["suspended"], true);
     // Bob's vote no longer counts, so one more approval is not a quorum.

@@ -52,7 +52,7 @@ async fn a_webhook_message_says_only_what_happened_and_to_what() {
     // An administrator sees how far it is. Others don't.
     let message = loop {
         let page = server.get(&eve, "/webhooks/erp/messages").await;
-        let message = page.body["items"][0].clone();
+        let message = page.body["data"][0].clone();
         if message["state"] == "delivered" {
             break message;
         }
@@ -161,6 +161,6 @@ async fn a_reader_of_the_feed_waits_for_new_entries_and_misses_none() {
     let payload = waited.body["items"][0]["payload"].as_str().unwrap();
     assert!(payload.contains("account.opened"), "{payload}");
     server.get(&eve, "/events?wait_s=21").await.is_problem(400, "malformed");
-    server.get(&eve, "/events?newest_first=true").await.is_problem(400, "malformed");
+    server.get(&eve, "/events?order=desc").await.is_problem(400, "malformed");
     server.stop().await;
 }

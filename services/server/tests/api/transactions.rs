@@ -96,7 +96,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let sign = format!("/transactions/{id}/sign");
     server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer_state");
     let listed = server.get(&eve, "/transactions?state=refused").await;
-    assert_eq!(listed.body["items"][0]["transaction"], id);
+    assert_eq!(listed.body["data"][0]["transaction"], id);
     assert_eq!(server.raw("/metrics", Some(&eve)).await.status, 404, "only `monitor` has them");
     let counted = "strongroom_commands_not_done_total{reason=\"destination_allowlist\"} 1";
     assert!(server.metrics().await.contains(counted));
@@ -122,7 +122,7 @@ async fn a_preview_says_what_the_policy_would_decide() {
         assert_eq!(verdicts.iter().all(|verdict| verdict["passed"] == true), code.is_null());
     }
     let recorded = server.get(&ian, "/transactions").await;
-    assert_eq!(recorded.body["items"], json!([]));
+    assert_eq!(recorded.body["data"], json!([]));
     server.stop().await;
 }
 

@@ -21,7 +21,7 @@ async fn a_read_contains_every_earlier_write() {
     assert_eq!(wallet.body["wallet"]["network"], "litecoin-regtest");
     assert_eq!(wallet.body["addresses"], json!([]));
     let wallets = server.get(&eve, "/wallets").await;
-    assert_eq!(wallets.body["items"].as_array().unwrap().len(), 2);
+    assert_eq!(wallets.body["data"].as_array().unwrap().len(), 2);
     let key = server.get(&eve, &format!("/keys/{}", home.free_key)).await;
     assert_eq!(key.body["wallets"], json!([created.body["wallet"]]));
     assert_eq!((&key.body["state"], &key.body["threshold"]), (&json!("active"), &json!(2)));
@@ -58,7 +58,7 @@ async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     let results = server.get(&eve, "/search?text=hot%20l").await;
     let wallet = json!({ "kind": "wallet", "id": created.body["wallet"], "label": "Hot Litecoin" });
     assert_eq!(results.body, json!([wallet]));
-    assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["label"], "signer-0");
+    assert_eq!(server.get(&eve, "/signers").await.body["data"][0]["label"], "signer-0");
     server.stop().await;
 }
 
@@ -74,9 +74,9 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
     let full_path = address["full_path"].as_str().unwrap();
     assert!(full_path.starts_with("m/0/0 of key "), "{full_path}");
     let deposits = server.get(&eve, "/deposits?state=credited").await;
-    assert_eq!(deposits.body["items"][0]["amount"], "100000000");
-    assert_eq!(deposits.body["items"][0]["confirmations_needed"], 6);
-    assert_eq!(deposits.body["items"][0]["confirmations_so_far"], json!(null), "it's credited");
+    assert_eq!(deposits.body["data"][0]["amount"], "100000000");
+    assert_eq!(deposits.body["data"][0]["confirmations_needed"], 6);
+    assert_eq!(deposits.body["data"][0]["confirmations_so_far"], json!(null), "it's credited");
     assert_eq!(server.get(&eve, "/limits").await.body, json!([]), "the policy has none");
     let balances = server.get(&eve, "/balances").await;
     assert_eq!(balances.body[0]["asset"], "litecoin-regtest/ltc");
@@ -84,7 +84,7 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
     assert_eq!(balances.body[0]["custody"]["debits"], "100000000");
     assert_eq!(balances.body[0]["clients"]["credits"], "100000000");
     let signers = server.get(&eve, "/signers").await;
-    assert_eq!(signers.body["items"].as_array().unwrap().len(), 2);
+    assert_eq!(signers.body["data"].as_array().unwrap().len(), 2);
     server.stop().await;
 }
 
@@ -101,7 +101,7 @@ async fn an_auditors_request_for_a_clients_name_is_in_the_log() {
     let response = server.post(&eve, &path, "n", &why).await;
     assert_eq!(response.status, 201, "{response:?}");
     let listed = server.get(&eve, "/name-requests").await;
-    let first = &listed.body["items"][0];
+    let first = &listed.body["data"][0];
     let account = home.account.to_string();
     assert_eq!((&first["account"], &first["reason"]), (&json!(account), &json!("case 7")));
     assert_eq!(first["position"], response.body["position"]);
@@ -120,13 +120,33 @@ async fn the_pages_of_a_list_join_without_gaps() {
     }
     let whole = server.get(&eve, "/accounts").await;
     let first = server.get(&eve, "/accounts?limit=3").await;
-    let next = first.body["next"].as_u64().unwrap();
-    let second = server.get(&eve, &format!("/accounts?limit=3&after={next}")).await;
-    assert!(second.body["next"].is_null());
-    let mut joined = first.body["items"].as_array().unwrap().clone();
-    joined.extend(second.body["items"].as_array().unwrap().iter().cloned());
-    assert_eq!(whole.body["items"], json!(joined));
+    assert_eq!((&first.body["object"], &first.body["has_more"]), (&json!("list"), &json!(true)));
+    let next = first.text("next_cursor");
+    let second = server.get(&eve, &format!("/accounts?limit=3&cursor={next}")).await;
+    assert_eq!(second.body["has_more"], false);
+    let mut joined = first.body["data"].as_array().unwrap().clone();
+    joined.extend(second.body["data"].as_array().unwrap().iter().cloned());
+    assert_eq!(whole.body["data"], json!(joined));
     assert_eq!(joined.len(), 4);
+    joined.reverse();
+    assert_eq!(server.get(&eve, "/accounts?order=desc").await.body["data"], json!(joined));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_last_cursor_of_a_list_resumes_it_later() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let end = server.get(&eve, "/accounts").await.text("next_cursor");
+    let path = format!("/accounts?cursor={end}");
+    let empty = json!({ "object": "list", "data": [], "has_more": false, "next_cursor": end });
+    assert_eq!(server.get(&eve, &path).await.body, empty);
+    let body = json!({ "asset": "litecoin-regtest/ltc" });
+    let opened = server.post(&home.token("ian"), "/accounts", "1", &body).await;
+    let resumed = server.get(&eve, &path).await.body;
+    assert_eq!(resumed["data"].as_array().unwrap().len(), 1);
+    assert_eq!(resumed["data"][0]["account"], opened.body["account"]);
     server.stop().await;
 }
 
@@ -136,13 +156,13 @@ async fn a_new_key_needs_the_governance_quorum() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let signers = server.get(&ian, "/signers").await;
-    let ids: Vec<_> = (0..2).map(|n| signers.body["items"][n]["signer"].clone()).collect();
+    let ids: Vec<_> = (0..2).map(|n| signers.body["data"][n]["signer"].clone()).collect();
     let body = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": ids });
     let response = server.post(&ian, "/keys", "k", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let waiting = server.get(&ian, "/approvals").await;
-    assert_eq!(waiting.body["items"][0]["proposal"], response.body["proposal"]);
-    assert_eq!(waiting.body["items"][0]["kind"], "key_ceremony");
+    assert_eq!(waiting.body["data"][0]["proposal"], response.body["proposal"]);
+    assert_eq!(waiting.body["data"][0]["kind"], "key_ceremony");
     let alone = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 1, "participants": ids });
     server.post(&ian, "/keys", "l", &alone).await.is_problem(422, "refused/ceremony_plan");
     server.stop().await;
@@ -236,7 +256,7 @@ async fn a_confirming_block_reward_shows_what_it_waits_for() {
     });
     let server = home.serve().await;
     let page = server.get(&home.token("eve"), "/deposits?state=confirming").await.body;
-    assert_eq!(page["items"][0]["confirmations_needed"], 100, "{page}");
-    assert_eq!(page["items"][0]["state_reason"]["code"], "node_tip_unknown", "{page}");
+    assert_eq!(page["data"][0]["confirmations_needed"], 100, "{page}");
+    assert_eq!(page["data"][0]["state_reason"]["code"], "node_tip_unknown", "{page}");
     server.stop().await;
 }

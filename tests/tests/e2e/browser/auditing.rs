@@ -28,8 +28,8 @@ fn an_auditor_verifies_that_an_officer_froze_a_client() {
     desk.initiator().wait("/interruptions", TIMEOUT, |stops| stops[0].is_null());
     freeze_by_name(&strongroom);
     let freezes = desk.initiator().get("/freezes").ok();
-    assert_eq!(freezes["items"][0]["scope"]["client"], desk.client_id(&custody));
-    audit(&strongroom, freezes["items"][0]["position"].as_u64().unwrap());
+    assert_eq!(freezes["data"][0]["scope"]["client"], desk.client_id(&custody));
+    audit(&strongroom, freezes["data"][0]["position"].as_u64().unwrap());
     strongroom.audit_and_stop();
 }
 

@@ -138,9 +138,9 @@ fn an_allowance_is_shown_with_its_call() {
     desk.approve(&request_swap(&strongroom, &in_token, &destination));
     let transfers = desk
         .initiator()
-        .wait("/transactions", TIMEOUT, |page| page["items"][1]["allows"].is_string());
-    let grant = text(&transfers["items"][1], "transaction");
-    let call = text(&transfers["items"][1], "allows");
+        .wait("/transactions", TIMEOUT, |page| page["data"][1]["allows"].is_string());
+    let grant = text(&transfers["data"][1], "transaction");
+    let call = text(&transfers["data"][1], "allows");
 
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
@@ -153,7 +153,7 @@ fn an_allowance_is_shown_with_its_call() {
     browser.await_text("main", "Not revoked yet");
     let details = strongroom.settle(NETWORK, &grant);
     assert_eq!(details["attempts"][0]["effect"]["payments"][0]["amount"], "0", "{details}");
-    desk.initiator().wait("/transactions", TIMEOUT, |page| page["items"][2]["allows"] == call);
+    desk.initiator().wait("/transactions", TIMEOUT, |page| page["data"][2]["allows"] == call);
     browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("main table", "revoke an allowance");
 

@@ -37,8 +37,8 @@ fn a_newcomer_adds_a_client_and_reads_its_statement() {
     println!("clicks: new-client-with-address {}", browser.take_clicks());
     let address = browser.look("return document.querySelector('main .address').textContent");
     assert_eq!(address, scan_qr_code(&browser).as_str());
-    let addresses = desk.initiator().get("/addresses?newest_first=true").ok();
-    assert_eq!(addresses["items"][0]["address"], address);
+    let addresses = desk.initiator().get("/addresses?order=desc").ok();
+    assert_eq!(addresses["data"][0]["address"], address);
     browser.assert_accessible();
 
     browser.click_on("Rename");

@@ -28,8 +28,8 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     browser.click_on("Propose the key");
     await_usable("The key waits for approval.");
     // Other users approve, and signers make the key.
-    let keys = desk.initiator().get("/keys?newest_first=true").ok();
-    let key = &keys["items"][0];
+    let keys = desk.initiator().get("/keys?order=desc").ok();
+    let key = &keys["data"][0];
     assert_eq!(key["threshold"], 2);
     assert_eq!(key["participants"].as_array().unwrap().len(), 3);
     desk.approve(&text(key, "proposal"));

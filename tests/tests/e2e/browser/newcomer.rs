@@ -20,7 +20,7 @@ fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
         .post("/proposals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
         .ok();
     strongroom.attend().unwrap();
-    assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["items"], json!([]));
+    assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["data"], json!([]));
 }
 
 #[test]

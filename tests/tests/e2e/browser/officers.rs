@@ -188,7 +188,7 @@ impl<'a> Vasp<'a> {
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
         let proposals = self.officer.get("/approvals?kind=screening").ok();
-        self.approve(&proposals["items"][0]);
+        self.approve(&proposals["data"][0]);
         browser.close(&[]);
     }
 

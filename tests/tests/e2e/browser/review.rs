@@ -86,7 +86,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("403 Forbidden"), "{refused}");
     let proposals = desk.initiator().get("/approvals?kind=screening").ok();
-    let refused = pass_on(&first, &text(&proposals["items"][0], "proposal"));
+    let refused = pass_on(&first, &text(&proposals["data"][0], "proposal"));
     assert!(refused.contains("is not enrolled"), "{refused}");
     first.close(&[ONE_ALGORITHM, "400", "503"]);
 
@@ -100,7 +100,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.await_shown("#result.good");
     println!("clicks: agree-to-a-decision {}", second.take_clicks());
     desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
-        deposits["items"].as_array().unwrap().iter().any(|row| row["deposit"] == deposit.as_str())
+        deposits["data"].as_array().unwrap().iter().any(|row| row["deposit"] == deposit.as_str())
     });
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
     second.await_text("h1", "doesn’t wait");

@@ -48,7 +48,7 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     // The other signers can still sign.
     strongroom.signers[0].stop();
     let is_offline = |signers: &Value| {
-        signers["items"].as_array().unwrap().iter().any(|signer| signer["behind"].is_null())
+        signers["data"].as_array().unwrap().iter().any(|signer| signer["behind"].is_null())
     };
     strongroom.desk.initiator().wait("/signers", TIMEOUT, is_offline);
     strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
@@ -68,7 +68,7 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.await_text("section[aria-labelledby='frozen']", "Lift it: 0 of");
     browser.assert_fits();
     let proposals = strongroom.desk.initiator().get("/approvals?kind=unfreeze").ok();
-    strongroom.desk.approve(&text(&proposals["items"][0], "proposal"));
+    strongroom.desk.approve(&text(&proposals["data"][0], "proposal"));
     strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text(".steps", "All withdrawals: a quorum lifted the freeze");

@@ -117,7 +117,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     refused(&strongroom, &["signer", "retire", &ids[0]], &["code ", &key.id]);
     agreed(&strongroom, &["signer", "retire", &joins]);
     strongroom.desk.initiator().wait("/signers", TIMEOUT, |page| {
-        let mut signers = page["items"].as_array().unwrap().iter();
+        let mut signers = page["data"].as_array().unwrap().iter();
         signers.any(|signer| signer["signer"] == joins.as_str() && signer["retired"] == true)
     });
     strongroom.withdraw(&payment);

@@ -63,7 +63,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     strongroom.desk.initiator().post(&path, &reason).refused();
     officer.post(&path, &reason).ok();
     let signers = strongroom.desk.initiator().get("/signers").ok();
-    let shown = signers["items"]
+    let shown = signers["data"]
         .as_array()
         .unwrap()
         .iter()

@@ -132,9 +132,9 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let hot = desk.neighbor(&hot);
 
     // The server asks for a refill. One custodian doesn't trust it, and one leaves it to others.
-    let is_asked = |proposals: &Value| proposals["items"].as_array().unwrap().len() == 1;
+    let is_asked = |proposals: &Value| proposals["data"].as_array().unwrap().len() == 1;
     let proposals = desk.initiator().wait("/approvals", TIMEOUT, is_asked);
-    let refill = text(&proposals["items"][0], "proposal");
+    let refill = text(&proposals["data"][0], "proposal");
     desk.approve(&refill);
     let decide = |host: &SignerHost, amount: &str| match &*host.name {
         "zurich" => "no unannounced session".to_owned(),
@@ -164,7 +164,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let path = format!("/transactions?wallet={}", hot.wallet);
     desk.initiator().wait(&path, TIMEOUT, |transactions| {
         strongroom.networks.mine(LITECOIN, 1);
-        let mut moves = transactions["items"].as_array().unwrap().iter();
+        let mut moves = transactions["data"].as_array().unwrap().iter();
         // The refill is fanned out too, within the hot wallet.
         moves.any(|transfer| {
             transfer["decision"]["to"] == cold.wallet.as_str() && transfer["state"] == "confirmed"

@@ -77,7 +77,7 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     let shows = |strongroom: &Deployment, some: bool| {
         let client = strongroom.desk.initiator();
         client.wait("/signers", TIMEOUT, |page| {
-            let mut signers = page["items"].as_array().unwrap().iter();
+            let mut signers = page["data"].as_array().unwrap().iter();
             let creator = strongroom.desk.signers[CREATOR].as_str();
             let creator = signers.find(|signer| signer["signer"] == creator).unwrap();
             let unusable = creator["unusable"].as_array().unwrap();

@@ -149,7 +149,7 @@ impl Depositor {
     /// Waits until the account has so many credited deposits.
     fn await_credits(&self, strongroom: &Deployment, count: usize) {
         self.await_deposits(strongroom, "credited", |page| {
-            page["items"].as_array().is_some_and(|deposits| deposits.len() == count)
+            page["data"].as_array().is_some_and(|deposits| deposits.len() == count)
         });
     }
 
@@ -157,7 +157,7 @@ impl Depositor {
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
         self.await_deposits(strongroom, "pending_screening", |page| {
             has_reason(
-                &page["items"][0]["state_reason"],
+                &page["data"][0]["state_reason"],
                 "attestations_missing",
                 &json!({ "missing": 1 }),
             )
@@ -430,7 +430,7 @@ fn only_true_reserves_are_proven(
     let officer = strongroom.desk.security_officer();
     let proposal = officer.post("/proposals", &json!({ "subject": { "prove_reserves": {} } })).ok();
     strongroom.desk.approve(&text(&proposal, "proposal"));
-    officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["state"] == "committed");
+    officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["state"] == "committed");
     std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {
         let log = StolenLog::open(stopped);
@@ -451,7 +451,7 @@ fn only_true_reserves_are_proven(
     }
 
     // Only the keys of the honest wallets sign, so the proof is sealed without the others.
-    officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["unproven"] == rows.len());
+    officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["unproven"] == rows.len());
     officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": rows.len() })).ok();
     let log = strongroom.log_file().display().to_string();
     let (code, report) = strongroom.desk.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);

@@ -8,7 +8,7 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, te
 /// Waits for the wallet's only internal transfer, and returns its ID.
 fn only_fan_out(strongroom: &Deployment, custody: &Custody) -> String {
     let internal = |page: &Value| -> Vec<String> {
-        let rows = page["items"].as_array().unwrap().iter();
+        let rows = page["data"].as_array().unwrap().iter();
         rows.filter(|row| row["initiator"].is_null()).map(|row| text(row, "transaction")).collect()
     };
     let path = format!("/transactions?wallet={}", custody.wallet);

@@ -115,7 +115,7 @@ async fn a_user_sees_their_sessions_and_ends_one_or_all() {
     let mut bob = Browser::new(&server);
     let reply = bob.enroll_passkey(&of_bob, "bob").await;
     bob.enter(reply);
-    let items = ada.get("/sessions").await.good()["items"].clone();
+    let items = ada.get("/sessions").await.good()["data"].clone();
     assert_eq!(items.as_array().unwrap().len(), 2);
     assert!(items.as_array().unwrap().iter().all(|session| session["csrf"].is_null()));
     let here = ada.get("/session").await.good()["session"].clone();

@@ -1,0 +1,143 @@
+//! How callers page through a list: `limit`, `cursor` and `order`.
+
+use std::{fmt, str::FromStr};
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_projections::{PAGE_LIMIT, Page, RowPage, Sort};
+
+use super::ApiError;
+
+/// The value of `object` in every page of a list.
+pub(crate) const LIST_OBJECT: &str = "list";
+
+/// The part of a list that a caller asks for.
+#[derive(Clone, Debug, Default)]
+pub struct Paging {
+    /// 1 to 500. Default: 100.
+    pub limit: Option<u32>,
+    /// Where the page begins.
+    pub cursor: ListCursor,
+    /// The direction of the list.
+    pub order: ListOrder,
+}
+
+impl Paging {
+    /// Returns the rows to read. Fails if the limit is out of range.
+    pub fn page(&self) -> Result<Page, ApiError> {
+        let newest_first = self.order == ListOrder::Desc;
+        Ok(Page { limit: page_limit(self.limit)?, after: self.cursor.row, newest_first })
+    }
+}
+
+/// Checks the parameter `limit`, and applies its default.
+pub(super) fn page_limit(limit: Option<u32>) -> Result<u32, ApiError> {
+    let limit = limit.unwrap_or(100);
+    if (1..=PAGE_LIMIT).contains(&limit) {
+        return Ok(limit);
+    }
+    Err(ApiError::invalid_field("limit", format!("expected 1 to {PAGE_LIMIT}, but got {limit}")))
+}
+
+/// The direction of a list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ListOrder {
+    /// The oldest row or the lowest value first.
+    #[default]
+    Asc,
+    /// The newest row or the highest value first.
+    Desc,
+}
+
+/// A place in a list. The default is its beginning.
+///
+/// Callers see it as an opaque, URL-safe string. It isn't authenticated, because it grants nothing:
+/// the caller's filters and restrictions apply to every page.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(try_from = "String")]
+pub struct ListCursor {
+    /// The number of the last row that the caller has seen.
+    row: Option<u64>,
+    /// That row's value in the sort column. Several rows can have the same, so both are needed.
+    sort_value: Option<String>,
+}
+
+/// A string that the server never returned as a [`ListCursor`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("expected the `next_cursor` of an earlier response, unchanged")]
+pub struct InvalidCursor;
+
+impl ListCursor {
+    /// Returns the place after a page of an unsorted list. An empty page ends where it began.
+    pub(super) fn after_row(page: Page, last: Option<u64>) -> Self {
+        Self { row: last.or(page.after), sort_value: None }
+    }
+
+    /// Returns the place after a page that began at this cursor.
+    #[must_use]
+    pub fn advance(self, page: &RowPage, sort: Option<&Sort>) -> Self {
+        let Some(last_row) = page.rows.last() else { return self };
+        let sort_value = sort.map(|sort| {
+            let value: &Value = last_row.get(sort.column);
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            if value.is_null() { String::new() } else { text }
+        });
+        Self { row: page.last, sort_value }
+    }
+
+    /// Returns the last row's value in the sort column, or `None` at the beginning of the list.
+    /// Fails if the cursor is from a list that wasn't sorted.
+    pub(crate) fn sort_value(&self) -> Result<Option<&str>, InvalidCursor> {
+        self.row.map(|_| self.sort_value.as_deref().ok_or(InvalidCursor)).transpose()
+    }
+}
+
+impl fmt::Display for ListCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let json = serde_json::to_vec(&(self.row, &self.sort_value)).map_err(|_| fmt::Error)?;
+        f.write_str(&URL_SAFE_NO_PAD.encode(json))
+    }
+}
+
+impl FromStr for ListCursor {
+    type Err = InvalidCursor;
+
+    /// The empty string is the beginning, so that a loop needs no special first request.
+    fn from_str(text: &str) -> Result<Self, InvalidCursor> {
+        if text.is_empty() {
+            return Ok(Self::default());
+        }
+        let json = URL_SAFE_NO_PAD.decode(text).map_err(|_| InvalidCursor)?;
+        let (row, sort_value): (Option<u64>, Option<String>) =
+            serde_json::from_slice(&json).map_err(|_| InvalidCursor)?;
+        Ok(Self { row, sort_value })
+    }
+}
+
+impl TryFrom<String> for ListCursor {
+    type Error = InvalidCursor;
+
+    fn try_from(text: String) -> Result<Self, InvalidCursor> {
+        text.parse()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{InvalidCursor, ListCursor};
+
+    #[test]
+    fn a_cursor_survives_a_url_and_rejects_other_strings() {
+        let sorted = ListCursor { row: Some(7), sort_value: Some("a&b=ü?".to_owned()) };
+        for cursor in [ListCursor::default(), sorted] {
+            let text = cursor.to_string();
+            assert!(text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)));
+            assert_eq!(text.parse::<ListCursor>(), Ok(cursor));
+        }
+        for text in ["7", "1200", "null", "a b"] {
+            assert_eq!(text.parse::<ListCursor>(), Err(InvalidCursor), "{text}");
+        }
+    }
+}

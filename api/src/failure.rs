@@ -31,8 +31,6 @@ pub enum ApiError {
     /// A field of the body, a query parameter or a path parameter is unknown, missing or invalid.
     #[error("`{field}`: {problem}")]
     InvalidField { field: String, problem: String },
-    #[error("the header Idempotency-Key is missing: send 1 to 255 visible ASCII characters")]
-    KeyMissing,
     #[error(
         "the Idempotency-Key is malformed: send 1 to 255 visible ASCII characters without spaces"
     )]

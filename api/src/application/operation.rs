@@ -78,8 +78,8 @@ pub struct Operation {
     pub description: &'static str,
     /// The HTTP status of a success.
     pub status: u16,
-    /// Whether the request needs an `Idempotency-Key`.
-    pub needs_key: bool,
+    /// Whether the request accepts an `Idempotency-Key`.
+    pub takes_key: bool,
     /// The longest body. `None`: as configured.
     pub max_body_bytes: Option<usize>,
     /// The web pages that show the same. Any caller who may use the operation may open them.
@@ -197,7 +197,7 @@ impl Operation {
             summary: "",
             description: "",
             status: 200,
-            needs_key: false,
+            takes_key: false,
             max_body_bytes: None,
             pages: &[],
             query: Vec::new(),
@@ -209,7 +209,7 @@ impl Operation {
     }
 
     fn changing(self) -> Self {
-        Self { method: "POST", permission: Permission::changing(&[]), needs_key: true, ..self }
+        Self { method: "POST", permission: Permission::changing(&[]), takes_key: true, ..self }
     }
 
     /// Documents the operation: one sentence, and what callers must know besides.
@@ -266,9 +266,9 @@ impl Operation {
         Self { permission: self.permission.under_load(load), ..self }
     }
 
-    /// The request is a question or can be repeated, so it needs no `Idempotency-Key`.
+    /// The request is a question or can be repeated, so it ignores the `Idempotency-Key`.
     pub(super) fn without_key(self) -> Self {
-        Self { needs_key: false, ..self }
+        Self { takes_key: false, ..self }
     }
 
     pub(super) fn body_up_to(self, bytes: usize) -> Self {

@@ -6,7 +6,6 @@ use axum::{
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE, request::Parts},
 };
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
 
 use super::Problem;
 use crate::{
@@ -45,15 +44,19 @@ pub(crate) async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Pro
     Ok(read_json(&bytes(request).await?)?)
 }
 
-/// Reads a request that takes effect only once, however often it is sent with the same key. No body and `{}` count as
-/// the same.
+/// Reads a request that takes effect only once, however often it is sent with the same key. Without a key, it is never
+/// a repetition. No body and `{}` count as the same.
 pub(super) async fn idempotent(request: Request) -> Result<(IdempotentRequest, Vec<u8>), Problem> {
-    let key = request.headers().get(KEY).ok_or(Problem(ApiError::KeyMissing))?;
-    let key = key.to_str().map_err(|_| Problem(ApiError::KeyMalformed))?.to_owned();
+    let key = request.headers().get(KEY).map(|key| key.to_str().map(str::to_owned));
+    let key = key.transpose().map_err(|_| Problem(ApiError::KeyMalformed))?;
     let name = format!("{} {}", request.method(), request.uri().path());
     let bytes = bytes(request).await?;
-    let body = if bytes.is_empty() { Value::Object(Map::new()) } else { read_json(&bytes)? };
-    Ok((IdempotentRequest::new(&key, &name, body)?, bytes))
+    let bytes = if bytes.is_empty() { b"{}".to_vec() } else { bytes };
+    let idempotency = match key {
+        Some(key) => IdempotentRequest::new(&key, &name, read_json(&bytes)?)?,
+        None => IdempotentRequest::unrepeatable(),
+    };
+    Ok((idempotency, bytes))
 }
 
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryParameters<T> {

@@ -21,7 +21,7 @@ use super::{
                        It pays out only what enough users have approved.\n\n\
                        Amounts are whole numbers of an asset's smallest unit, as decimal strings. \
                        Times are RFC 3339 in UTC.\n\n\
-                       Most POST requests need the header `Idempotency-Key`. If you send the same \
+                       Most POST requests accept the header `Idempotency-Key`. If you send the same \
                        request with the same key again, nothing happens twice, and you get the \
                        first response again, even if it was an error.\n\n\
                        Errors are problem documents (RFC 9457). Their `type` never changes."

@@ -85,9 +85,6 @@ impl ProblemDocument {
             ApiError::Malformed(_) | ApiError::InvalidField { .. } => {
                 new("malformed", "Malformed request", S::BAD_REQUEST)
             }
-            ApiError::KeyMissing => {
-                new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)
-            }
             ApiError::KeyMalformed => {
                 new("idempotency-key-malformed", "Idempotency-Key is malformed", S::BAD_REQUEST)
             }

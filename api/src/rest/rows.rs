@@ -60,7 +60,7 @@ async fn read(
         let query = request.uri().query().unwrap_or_default().as_bytes().to_vec();
         return Ok((IdempotentRequest::unrepeatable(), query));
     }
-    if operation.needs_key {
+    if operation.takes_key {
         return body::idempotent(request).await;
     }
     Ok((IdempotentRequest::unrepeatable(), body::bytes(request).await?))
@@ -97,10 +97,11 @@ fn describe(operation: &Operation) -> Value {
             "description": format!("The {thing}'s id."),
         }));
     }
-    if operation.needs_key {
+    if operation.takes_key {
         parameters.push(json!({
-            "name": "Idempotency-Key", "in": "header", "required": true,
-            "schema": { "type": "string" }, "description": "A new text for each request.",
+            "name": "Idempotency-Key", "in": "header", "required": false,
+            "schema": { "type": "string" },
+            "description": "Makes the request safe to retry: 1 to 255 visible ASCII characters.",
         }));
     }
     // GraphQL's fields have this name, and those of queries need no verb.

@@ -53,6 +53,24 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
 }
 
 #[tokio::test]
+async fn a_request_without_a_key_is_never_a_repetition() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let bearer = format!("Bearer {ian}");
+    let headers = [("authorization", bearer.as_str())];
+    let body = r#"{"asset":"litecoin-regtest/ltc"}"#;
+    let first = server.send("POST", "/api/v1/accounts", &headers, body).await;
+    let second = server.send("POST", "/api/v1/accounts", &headers, body).await;
+    assert_eq!((first.status, second.status), (201, 201), "{first:?}");
+    assert_ne!(first.text("account"), second.text("account"));
+    let mutation = r#"mutation { openAccount(asset: "litecoin-regtest/ltc") { account } }"#;
+    let result = server.graphql(&ian, mutation).await;
+    assert!(result["data"]["openAccount"]["account"].is_string(), "{result}");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn every_key_that_fits_in_a_header_is_accepted_or_explained() {
     let home = ServerHome::new();
     let server = home.serve().await;

@@ -17,8 +17,6 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
     assert!(response.text("detail").contains("expected `<network>/<symbol>`"));
     let bearer = format!("Bearer {ian}");
     let headers = [("authorization", bearer.as_str())];
-    let without = server.send("POST", "/api/v1/accounts", &headers, "{}").await;
-    without.is_problem(400, "idempotency-key-missing");
     let headers = [headers[0], ("idempotency-key", "two words")];
     let spaced = server.send("POST", "/api/v1/accounts", &headers, "{}").await;
     spaced.is_problem(400, "idempotency-key-malformed");

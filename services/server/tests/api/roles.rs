@@ -206,7 +206,7 @@ fn needs_no_key(path: &str) -> bool {
 }
 
 #[tokio::test]
-async fn the_document_says_which_requests_need_an_idempotency_key() {
+async fn the_document_says_which_requests_accept_an_idempotency_key() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let document = server.send("GET", "/api/v1/openapi.json", &[], "").await;
@@ -214,15 +214,16 @@ async fn the_document_says_which_requests_need_an_idempotency_key() {
     for (path, methods) in document.body["paths"].as_object().unwrap() {
         let Some(post) = methods.get("post") else { continue };
         let parameters = post["parameters"].as_array().cloned().unwrap_or_default();
-        let named = parameters.iter().any(|parameter| parameter["name"] == "Idempotency-Key");
-        assert_eq!(named, !needs_no_key(path), "{path}");
+        let key = parameters.iter().find(|parameter| parameter["name"] == "Idempotency-Key");
+        assert_eq!(key.is_some(), !needs_no_key(path), "{path}");
+        assert!(key.is_none_or(|key| key["required"] != true), "{path}");
         let bearer = format!("Bearer {}", home.token("cyd"));
-        let headers = [("authorization", bearer.as_str())];
+        let headers = [("authorization", bearer.as_str()), ("idempotency-key", "two words")];
         let response = server.send("POST", &concrete(path), &headers, "{}").await;
-        let missing = response.body["type"] == "/problems/idempotency-key-missing";
+        let is_read = response.body["type"] == "/problems/idempotency-key-malformed";
         // Callers who may not use the route learn nothing else about it.
         let refused = response.status == 403;
-        assert!(refused || missing == named, "{path}: {response:?}");
+        assert!(refused || is_read == key.is_some(), "{path}: {response:?}");
     }
     server.stop().await;
 }

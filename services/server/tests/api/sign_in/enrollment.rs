@@ -70,7 +70,9 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     ada.add_passkey().await.is_problem(403, "step-up-needed");
     let reply = ada.enroll("ada").await;
     ada.enter(reply);
-    ada.own("POST", &id, &vote).await.is_problem(400, "idempotency-key-missing");
+    let voted = ada.own("POST", &id, &vote).await;
+    assert_ne!(voted.body["code"], "step_up_needed");
+    assert!([400, 404, 422].contains(&voted.status), "{}", voted.body);
     server.stop().await;
 }
 

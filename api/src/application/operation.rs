@@ -14,7 +14,10 @@ use utoipa::{
     openapi::{RefOr, Schema},
 };
 
-use super::{ApiError, Application, Caller, IdempotentRequest};
+use super::{
+    ApiError, Application, Caller, IdempotentRequest,
+    input::{read_empty_query, read_json, read_query_string},
+};
 use crate::authorization::{LoadShedding, Permission, READERS};
 
 /// What a caller sends. `T` is the body, or the query of an operation that only reads.
@@ -30,7 +33,7 @@ pub struct Call<T = ()> {
 impl<T> Call<T> {
     /// Reads the id in the path.
     pub fn id<I: FromStr<Err: Display>>(&self) -> Result<I, ApiError> {
-        self.in_path.parse().map_err(|error: I::Err| ApiError::Malformed(error.to_string()))
+        self.in_path.parse().map_err(|error: I::Err| ApiError::invalid_field("id", error))
     }
 }
 
@@ -104,7 +107,7 @@ where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
-    Operation::new(name, path, |_| Ok(()), run)
+    Operation::new(name, path, read_empty_query, run)
 }
 
 /// An operation that reads, with parameters in its query.
@@ -118,12 +121,8 @@ where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
-    let read = |query: &[u8]| {
-        serde_urlencoded::from_bytes(query)
-            .map_err(|error| ApiError::Malformed(format!("the query: {error}")))
-    };
     let query = Q::into_params(|| None).iter().map(|parameter| json!(parameter)).collect();
-    Operation { query, ..Operation::new(name, path, read, run) }
+    Operation { query, ..Operation::new(name, path, read_query_string, run) }
 }
 
 /// An operation that changes something. No caller may use it until [`Operation::roles`] grants
@@ -154,18 +153,15 @@ where
 {
     // Some clients always send a body.
     let read = |body: &[u8]| {
-        if body.is_empty() || read_json::<Map<String, Value>>(body)?.is_empty() {
+        if body.is_empty() {
             return Ok(());
         }
-        Err(ApiError::Malformed("this route takes no body, or `{}`".to_owned()))
+        let fields: Map<String, Value> = read_json(body)?;
+        fields.keys().next().map_or(Ok(()), |field| {
+            Err(ApiError::invalid_field(field, "this route takes no body, or `{}`"))
+        })
     };
     Operation::new(name, path, read, run).changing()
-}
-
-pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(bytes).map_err(|error| {
-        ApiError::Malformed(format!("the body isn't what this route expects: {error}"))
-    })
 }
 
 impl Operation {

@@ -16,8 +16,7 @@ use strongroom_domain::{
 use strongroom_eventlog::PAYLOAD_LIMIT;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
-    operation::{post, read_json},
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::post, read_json,
     views,
 };
 use crate::reasons;

@@ -2,14 +2,14 @@
 
 use axum::{
     body::Bytes,
-    extract::{FromRequest, FromRequestParts, Path, Query, Request},
+    extract::{FromRequest, FromRequestParts, Path, Request},
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE, request::Parts},
 };
 use serde::de::DeserializeOwned;
 
 use super::Problem;
 use crate::{
-    application::{IdempotentRequest, read_json},
+    application::{IdempotentRequest, read_json, read_query_string},
     failure::ApiError,
 };
 
@@ -62,10 +62,8 @@ pub(super) async fn idempotent(request: Request) -> Result<(IdempotentRequest, V
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryParameters<T> {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let query = Query::<T>::from_request_parts(parts, state).await;
-        let query = query.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
-        Ok(Self(query.0))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Ok(Self(read_query_string(parts.uri.query().unwrap_or_default().as_bytes())?))
     }
 }
 
@@ -73,9 +71,10 @@ impl<T: std::str::FromStr<Err: std::fmt::Display>, S: Send + Sync> FromRequestPa
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let malformed = |reason: String| Problem(ApiError::Malformed(reason));
-        let path = Path::<String>::from_request_parts(parts, state).await;
-        let path = path.map_err(|error| malformed(error.body_text()))?;
-        path.0.parse().map(Self).map_err(|error: T::Err| malformed(error.to_string()))
+        let path = Path::<Vec<(String, String)>>::from_request_parts(parts, state).await;
+        let path = path.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
+        let (name, value) = path.0.into_iter().next().unwrap_or_default();
+        let invalid = |error: T::Err| Problem(ApiError::invalid_field(&name, error));
+        value.parse().map(Self).map_err(invalid)
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     access::network_of,
     concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
+    rest::with_request_id,
     sign_in::is_proxy,
 };
 
@@ -140,7 +141,8 @@ impl AcceptedConnection {
             if let Some(certificate) = certificate.clone() {
                 request.extensions_mut().insert(certificate);
             }
-            router.borrow().clone().oneshot(request)
+            let current = router.borrow().clone();
+            with_request_id(current.oneshot(request))
         });
         let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
         let stop_requested = async { stop.wait_for(|stop| *stop).await.is_ok() };

@@ -28,7 +28,7 @@ use crate::{
     concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
     failure::ApiError,
-    rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
+    rest::{Problem, ProblemDocument, RateLimits, RequestId, Shared, document, json},
     sign_in::{Peer, SignIn},
 };
 
@@ -43,6 +43,10 @@ pub struct Graph {
     /// Connections that have sent no token yet. They take no place from callers.
     strangers: ConcurrencyLimiter,
 }
+
+/// The fields of a problem document that a GraphQL error has in its `extensions`.
+const EXTENSIONS: [&str; 8] =
+    ["type", "status", "code", "reason_code", "params", "request_id", "transaction", "proposal"];
 
 /// The most connections that have sent no token yet.
 const STRANGERS: usize = 256;
@@ -92,6 +96,8 @@ pub async fn subscribe(
     let stranger = graph.strangers.take(SlotOwner::Stranger(network_of(from)))?;
     let upgrade =
         upgrade.max_message_size(64 * 1024).protocols(async_graphql::http::ALL_WEBSOCKET_PROTOCOLS);
+    // The socket runs in a task of its own, under the ID of the request that opened it.
+    let request_id = RequestId::current();
     Ok(upgrade.on_upgrade(move |socket| async move {
         let connection = Connection::new(graph, from);
         let introduced = connection.clone();
@@ -105,7 +111,7 @@ pub async fn subscribe(
             })
             .serve();
         tokio::select! {
-            () = serving => {}
+            () = request_id.scope(Box::pin(serving)) => {}
             () = connection.without_token() => {}
         }
     }))
@@ -119,7 +125,7 @@ fn error(failure: &ApiError) -> Error {
 fn problem(document: &Value) -> Error {
     let detail = document.get("detail").and_then(Value::as_str);
     Error::new(detail.unwrap_or("the request failed")).extend_with(|_, extensions| {
-        for name in ["type", "status", "code", "reason", "transaction", "proposal"] {
+        for name in EXTENSIONS {
             let value = document.get(name).cloned();
             if let Some(value) = value.and_then(|value| GraphqlValue::from_json(value).ok()) {
                 extensions.set(name, value);

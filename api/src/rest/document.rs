@@ -24,7 +24,8 @@ use super::{
                        Most POST requests accept the header `Idempotency-Key`. If you send the same \
                        request with the same key again, nothing happens twice, and you get the \
                        first response again, even if it was an error.\n\n\
-                       Errors are problem documents (RFC 9457). Their `type` never changes."
+                       Errors are problem documents (RFC 9457). Their `code` never changes. \
+                       Every response has a `Request-Id` header."
     ),
     components(schemas(ProblemDocument)),
     security(("token" = []))

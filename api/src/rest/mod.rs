@@ -12,6 +12,7 @@ mod negotiation;
 pub mod operations;
 mod problem;
 mod projections;
+mod request_id;
 mod rows;
 mod sessions;
 pub mod system;
@@ -25,6 +26,7 @@ pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument};
 pub(crate) use projections::pascal_case;
 pub use projections::{encoded, read_query};
+pub(crate) use request_id::{RequestId, with_request_id};
 pub use sessions::signing_in;
 
 use std::{

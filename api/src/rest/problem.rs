@@ -6,9 +6,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
+use serde_json::{Map, Value};
 use strongroom_domain::{ErrorCode, Refusal, reason::ReasonRenderer};
 use utoipa::ToSchema;
 
+use super::RequestId;
 use crate::{
     application::{Application, views},
     caller::Caller,
@@ -31,12 +33,17 @@ pub struct ProblemDocument {
     pub status: u16,
     /// What was wrong, and what would be right.
     pub detail: String,
-    /// The rule that forbids the request, if one does.
+    /// A stable identifier that programs can match on. New versions can add codes.
+    pub code: String,
+    /// If a rule refused the request: the specific check that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub code: Option<String>,
-    /// If the request was refused: the specific check that failed, with the values that it saw.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<views::Reason>,
+    pub reason_code: Option<String>,
+    /// The values that `detail` refers to. `reason_code` determines their names and types, or `code` if
+    /// there is none. With the code `malformed`, `field` is the path of the offending field.
+    #[schema(value_type = Object)]
+    pub params: Map<String, Value>,
+    /// The request's ID, as in the `Request-Id` header and the server's log.
+    pub request_id: String,
     /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id_taken`: the
     /// transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,25 +54,36 @@ pub struct ProblemDocument {
 }
 
 impl ProblemDocument {
+    fn new(failure: &ApiError, kind: &str, title: &'static str, status: StatusCode) -> Self {
+        Self {
+            kind: format!("/problems/{kind}"),
+            title,
+            status: status.as_u16(),
+            detail: failure.to_string(),
+            code: kind.replace('-', "_"),
+            reason_code: None,
+            params: params(failure),
+            request_id: RequestId::current().to_string(),
+            transaction: None,
+            proposal: None,
+        }
+    }
+
     fn with_reason(self, reason: views::Reason) -> Self {
-        Self { detail: reason.message.clone(), reason: Some(reason), ..self }
+        Self {
+            detail: reason.message,
+            reason_code: Some(reason.code),
+            params: reason.params,
+            ..self
+        }
     }
 
     /// Describes a failure without labels or names, so any caller may read the result.
     pub fn from_failure(failure: &ApiError) -> Self {
         use StatusCode as S;
-        let new = |kind: &str, title, status: StatusCode| Self {
-            kind: format!("/problems/{kind}"),
-            title,
-            status: status.as_u16(),
-            detail: failure.to_string(),
-            code: None,
-            reason: None,
-            transaction: None,
-            proposal: None,
-        };
+        let new = |kind: &str, title, status: StatusCode| Self::new(failure, kind, title, status);
         let with_code = |code: &str, status| Self {
-            code: Some(code.to_owned()),
+            code: code.to_owned(),
             ..new(&format!("refused/{code}"), "Refused by a rule", status)
         };
         let refused = |Refusal { code, reason }: &Refusal| {
@@ -125,6 +143,21 @@ impl ProblemDocument {
     }
 }
 
+/// Returns the parameters of a failure that isn't a refusal. A refusal has those of its reason.
+fn params(failure: &ApiError) -> Map<String, Value> {
+    let mut params = Map::new();
+    if let ApiError::InvalidField { field, .. } = failure {
+        params.insert("field".to_owned(), field.as_str().into());
+    } else if let ApiError::NotFound { what, id } = failure {
+        params.insert("object".to_owned(), (*what).into());
+        params.insert("id".to_owned(), id.as_str().into());
+    } else if let ApiError::QuotaExceeded { per_day, seconds, .. } = failure {
+        params.insert("per_day".to_owned(), per_day.get().into());
+        params.insert("retry_after".to_owned(), (*seconds).into());
+    }
+    params
+}
+
 const fn refusal_status(code: ErrorCode) -> StatusCode {
     let is_forbidden =
         matches!(code, ErrorCode::RoleMissing | ErrorCode::UserSuspended | ErrorCode::MakerChecker);
@@ -152,6 +185,7 @@ impl IntoResponse for Problem {
             tracing::error!(reason, "a request found corrupt data");
         }
         let document = ProblemDocument::from_failure(&self.0);
+        tracing::debug!(code = %document.code, "a request failed");
         let status = StatusCode::from_u16(document.status);
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, axum::Json(document)).into_response();

@@ -129,7 +129,13 @@ async fn send(url: &str, headers: &[(&'static str, String)], body: &Value) -> (u
         request = request.header(*name, value);
     }
     let response = request.send().await.unwrap();
-    (response.status().as_u16(), serde_json::from_str(&response.text().await.unwrap()).unwrap())
+    let status = response.status().as_u16();
+    let mut returned: Value = serde_json::from_str(&response.text().await.unwrap()).unwrap();
+    // Two problems that are otherwise equal differ in this.
+    if let Some(fields) = returned.as_object_mut() {
+        fields.remove("request_id");
+    }
+    (status, returned)
 }
 
 fn person(name: &str) -> Value {

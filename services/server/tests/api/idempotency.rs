@@ -48,7 +48,12 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
     let first = create(format!(r#"network: "litecoin-regtest", key: "{key}""#)).await;
     assert_eq!(first["errors"][0]["extensions"]["code"], "key_state", "{first}");
     let again = create(format!(r#"key: "{key}", network: "litecoin-regtest""#)).await;
-    assert_eq!(again["errors"][0]["extensions"], first["errors"][0]["extensions"]);
+    let (repeated, original) =
+        (&again["errors"][0]["extensions"], &first["errors"][0]["extensions"]);
+    for field in ["code", "reason_code", "params"] {
+        assert_eq!(repeated[field], original[field]);
+    }
+    assert_ne!(repeated["request_id"], original["request_id"]);
     server.stop().await;
 }
 

@@ -34,6 +34,38 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
 }
 
 #[tokio::test]
+async fn bad_input_names_the_field_and_changes_nothing() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let (ian, eve) = (home.token("ian"), home.token("eve"));
+    let before = server.get(&eve, "/accounts").await;
+    for (body, field) in [
+        (json!({}), "asset"),
+        (json!({ "asset": 7 }), "asset"),
+        (json!({ "asset": "litecoin-regtest/ltc", "color": "red" }), "color"),
+    ] {
+        let response = server.post(&ian, "/accounts", "1", &body).await;
+        response.is_problem(400, "malformed");
+        assert_eq!(response.body["params"], json!({ "field": field }), "{response:?}");
+    }
+    for (path, field) in [
+        ("/accounts/7", "id"),
+        ("/accounts/7/statement", "id"),
+        ("/accounts?cursor=7", "cursor"),
+        ("/accounts?order=newest", "order"),
+        ("/transactions?state=odd", "state"),
+        ("/events?limit=many", "limit"),
+        ("/log/head?limit=1", "limit"),
+    ] {
+        let response = server.get(&eve, path).await;
+        response.is_problem(400, "malformed");
+        assert_eq!(response.body["params"], json!({ "field": field }), "{path}: {response:?}");
+    }
+    assert_eq!(server.get(&eve, "/accounts").await, before);
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn missing_data_and_wrong_methods_have_different_errors() {
     let home = ServerHome::new();
     let server = home.serve().await;

@@ -68,12 +68,13 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     });
     let denied = post("/transactions", "4", withdrawal).await;
     denied.is_problem(422, "refused/amount_tier");
-    let (detail, reason) = (denied.text("detail"), &denied.body["reason"]);
+    let detail = denied.text("detail");
     assert!(detail.contains("6.52 USDC") && detail.contains("5 USDC"), "{detail}");
-    assert_eq!(reason["message"], detail);
+    let (code, params) = (&denied.body["reason_code"], &denied.body["params"]);
+    let reason = json!({ "code": code, "params": params, "message": detail });
 
     let stored = server.get(&ian, &format!("/transactions/{}", denied.text("transaction"))).await;
-    assert_eq!(stored.body["transaction"]["reason"], *reason);
+    assert_eq!(stored.body["transaction"]["reason"], reason);
     let verdicts = stored.body["transaction"]["decision"]["verdicts"].as_array().unwrap();
     let verdict = verdicts.iter().find(|verdict| verdict["rule"] == "amounts-usdc").unwrap();
     assert_eq!(verdict["reason"]["code"], "above_highest_tier");
@@ -81,7 +82,7 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     assert_eq!(verdict["reason"]["params"]["amount"], amount);
     let query = "{ transactions(limit: 1) { data { reason { code params message } } } }";
     let listed = server.graphql(&ian, query).await;
-    assert_eq!(listed["data"]["transactions"]["data"][0]["reason"], *reason, "{listed}");
+    assert_eq!(listed["data"]["transactions"]["data"][0]["reason"], reason, "{listed}");
     server.stop().await;
 }
 
@@ -107,8 +108,8 @@ async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     for (name, may_read_label) in [("ian", true), ("limited", false)] {
         let refused = server.post(&home.token(name), &path, name, &body).await;
         refused.is_problem(422, "refused/wallet_single_address");
-        assert_eq!(refused.body["reason"]["code"], "single_address_taken");
-        assert_eq!(refused.body["reason"]["params"], json!({ "wallet": wallet }));
+        assert_eq!(refused.body["reason_code"], "single_address_taken");
+        assert_eq!(refused.body["params"], json!({ "wallet": wallet }));
         assert_eq!(refused.body.to_string().contains("Main treasury"), may_read_label, "{name}");
         assert_eq!(refused.text("detail").contains(&wallet), !may_read_label, "{name}");
     }

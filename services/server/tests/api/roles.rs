@@ -89,9 +89,9 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
         let body = json!({ "subject": { kind: question["examples"][0] } });
         let response = server.post(&home.token("ian"), "/proposals", kind, &body).await;
         let name = format!("propose_{kind}");
-        let reason = &response.body["reason"];
-        let is_refused =
-            reason["code"] == "operation_requires_role" && reason["params"]["operation"] == name;
+        let problem = &response.body;
+        let is_refused = problem["reason_code"] == "operation_requires_role"
+            && problem["params"]["operation"] == name;
         assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{response:?}");
         refused_kinds += usize::from(is_refused);
     }

@@ -87,7 +87,11 @@ impl Browser {
         let status = response.status().as_u16();
         let headers = response.headers().clone();
         let text = response.text().await.unwrap();
-        let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        let mut body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        // Two problems that are otherwise equal differ in this.
+        if let Some(fields) = body.as_object_mut() {
+            fields.remove("request_id");
+        }
         Reply { status, headers, body }
     }
 

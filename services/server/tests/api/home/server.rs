@@ -52,9 +52,8 @@ impl ApiResponse {
         assert_eq!(self.body["type"], format!("/problems/{kind}"), "{}", self.body);
         assert_eq!(self.body["status"], status);
         assert!(!self.body["detail"].as_str().unwrap().is_empty());
-        if let Some(code) = kind.strip_prefix("refused/") {
-            assert_eq!(self.body["code"], code);
-        }
+        assert_eq!(self.body["code"], kind.trim_start_matches("refused/").replace('-', "_"));
+        assert!(self.body["params"].is_object(), "{}", self.body);
     }
 
     pub(crate) fn text(&self, field: &str) -> String {
@@ -149,9 +148,14 @@ impl Running {
         };
         let kind = header("content-type").unwrap_or_default();
         let retry_after = header("retry-after");
+        let request_id = header("request-id").expect("every response has a Request-Id");
         let status = response.status().as_u16();
         let text = response.text().await.unwrap();
-        let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        let mut body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        // The ID is checked and removed here, so that tests can compare two problems.
+        if let Some(problem) = body.as_object_mut().filter(|_| kind == "application/problem+json") {
+            assert_eq!(problem.remove("request_id"), Some(Value::String(request_id)));
+        }
         ApiResponse { status, kind, retry_after, body }
     }
 

@@ -56,7 +56,7 @@ use crate::Projection;
 
 /// Add 1 whenever a projection is new, or its stored columns or its `apply` function change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 28;
+pub const FORMAT: i32 = 29;
 
 /// Every projection. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static PROJECTIONS: &[&Projection] = &[

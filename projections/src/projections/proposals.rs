@@ -119,7 +119,7 @@ pub static VOTES: Projection = Projection {
     columns: &[
         Column::id("proposal", "The proposal's id.").filterable(),
         Column::time("voted_at", "When the vote was recorded."),
-        Column::one_of("vote", &["approve", "reject"], "What the user voted."),
+        Column::one_of("vote", &["approve", "reject"], "What the user voted.").filterable(),
         Column::id("approver", "The user who voted."),
         Column::boolean(
             "auto_approver",

@@ -44,6 +44,7 @@ use crate::{
     checkpoints::{self, Publishing},
     data_directory::OpenLogKeys,
     prices,
+    rejections::Rejections,
     replicas::Replicas,
     traces::Traces,
 };
@@ -100,6 +101,7 @@ pub(super) fn start(
     worker.start(mempool_scanner(config, bus, &nodes));
     worker.start(SignerHealth(signers.clone()));
     worker.start(Emergencies { bus: bus.clone(), signers: signers.clone() });
+    worker.start(Rejections { bus: bus.clone(), projections: projections.clone() });
     worker.start(Screenings(bus.clone()));
     worker.start(Overdrafts(bus.clone()));
     worker.start(MissingNodes { bus: bus.clone(), nodes: Arc::clone(&nodes) });

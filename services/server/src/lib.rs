@@ -37,6 +37,7 @@ mod monitor;
 mod prices;
 pub mod reasons;
 pub mod recovery;
+mod rejections;
 mod replicas;
 mod snapshots;
 mod traces;

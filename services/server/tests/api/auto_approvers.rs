@@ -299,6 +299,22 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     for (number, (proposal, vote)) in expected.iter().enumerate() {
         assert_eq!(proxied.recorded_vote(proposal).await, *vote, "proposal {number}");
     }
+    // All its rejections share one alert.
+    let eve = proxied.home.token("eve");
+    let alerted = async {
+        loop {
+            let alerts = proxied.server.get(&eve, "/alerts").await.body;
+            let mut open = alerts.as_array().unwrap().iter();
+            if let Some(alert) = open.find(|alert| alert["job"] == "rejections") {
+                break alert.clone();
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let alert = tokio::time::timeout(Duration::from_secs(90), alerted).await.unwrap();
+    assert_eq!(alert["reason"]["code"], "auto_approver_rejected");
+    let named = alert["reason"]["params"]["proposal"].as_str().unwrap();
+    assert!(expected.contains(&(named.to_owned(), "reject")), "{alert}");
     proxied.server.stop().await;
 }
 

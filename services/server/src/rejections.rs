@@ -1,0 +1,93 @@
+//! Opens an alert when an auto-approver rejects a proposal. It does so only if the log differs from the
+//! institution's own order, which can mean that the server or an initiator is compromised.
+//!
+//! No event in the log resolves a rejection, so the alert closes a fixed time after the
+//! auto-approver's latest one. The votes are read from a projection, because the state drops them
+//! when a proposal closes. The alert therefore survives a restart.
+
+use std::time::Duration;
+
+use strongroom_commands::{
+    Bus,
+    worker::{Job, Next, StateReason, StepError, Wakeup},
+};
+use strongroom_domain::{
+    ProposalId, State, Stream, Timestamp, UserId,
+    governance::Role,
+    proposal::{ClosedProposal, Proposal},
+};
+use strongroom_projections::{Filter, Page, Projections, QueryError, VOTES, View};
+use tokio::time::Instant;
+
+use crate::reasons;
+
+/// How long the alert stays open, in seconds: long enough to be seen after a weekend.
+const OPEN_FOR_S: u64 = 3 * 86_400;
+/// How long a step waits until the projections contain the log's newest entry.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The job. Its items are the auto-approvers, so a flood of altered orders opens one alert for each.
+pub(super) struct Rejections {
+    pub(super) bus: Bus,
+    pub(super) projections: Projections,
+}
+
+impl Job for Rejections {
+    const NAME: &'static str = "rejections";
+    type Item = UserId;
+    type Scratch = ();
+
+    fn items(&self) -> Vec<UserId> {
+        self.bus.read(|state| {
+            let governance = state.governance.in_force().into_iter();
+            let users = governance.flat_map(|governance| governance.users.values());
+            users.filter(|user| user.auto_approver).map(|user| user.id).collect()
+        })
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<UserId> {
+        match wakeup {
+            Wakeup::Entry(Stream::Proposal(id))
+                if self.bus.read(|state| has_rejection(state, id)) =>
+            {
+                self.items()
+            }
+            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => vec![],
+        }
+    }
+
+    async fn step(&self, item: &UserId, (): &mut ()) -> Result<Next, StepError> {
+        let approver = *item;
+        let head = self.bus.log().head().position.get();
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        self.projections.wait_for(head, deadline).await.map_err(StepError::unavailable)?;
+        let latest = self.projections.read(move |view| latest_rejection(view, approver)).await;
+        let Some((proposal, voted_at)) = latest.map_err(StepError::unavailable)? else {
+            return Ok(Next::Done);
+        };
+        if self.bus.now() >= voted_at.plus_seconds(OPEN_FOR_S) {
+            return Ok(Next::Done);
+        }
+        let reason = reasons::auto_approver_rejected(approver, proposal, voted_at);
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Officer)))
+    }
+}
+
+fn has_rejection(state: &State, id: ProposalId) -> bool {
+    state.proposals.get(&id).is_some_and(|proposal| {
+        matches!(proposal, Proposal::Closed(ClosedProposal::Rejected))
+            || proposal.votes().is_some_and(|votes| !votes.rejections.is_empty())
+    })
+}
+
+/// Returns the proposal that the auto-approver rejected last, and when.
+fn latest_rejection(
+    view: &View<'_>,
+    approver: UserId,
+) -> Result<Option<(ProposalId, Timestamp)>, QueryError> {
+    let mut filter = Filter::equals("vote", "reject");
+    filter.cells.push(("approver", approver.to_string().into()));
+    let (rows, _) = view.page(&VOTES, &filter, Page::newest(1))?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    Ok(Some((row.read("proposal")?, row.read("voted_at")?)))
+}

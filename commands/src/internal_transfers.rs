@@ -459,7 +459,10 @@ impl Pending {
             pending.any = true;
             match &request.internal {
                 Some(internal) => drop(pending.moving.insert(address(request, internal))),
-                None => pending.approved |= matches!(transfer, Transfer::Approved(_)),
+                None => {
+                    pending.approved |=
+                        matches!(transfer, Transfer::Approved(_)) && !request.deferred
+                }
             }
         }
         pending

@@ -309,6 +309,8 @@ impl Timeline<'_> {
             "transfer.attempt_broadcast" => done("Sent"),
             "transfer.max_fee_raised" => done("Higher fee approved"),
             "transfer.fee_subsidized" => done("Fee subsidized by the gas station"),
+            "transfer.signing_deferred" => done("To be signed only on request"),
+            "transfer.signing_requested" => done("Signing requested"),
             "transfer.sped_up" => done("Sped up"),
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {

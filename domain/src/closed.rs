@@ -8,7 +8,7 @@
 //! timestamp, so the block height serves as their high-water mark.
 
 use crate::{
-    DepositId, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
+    DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
     usage::hour_of,
 };
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,8 @@ pub(crate) enum ClosedItem {
     OwnPayment(DepositId),
     /// A paid Lightning invoice, identified by its payment hash.
     PaymentRequest(String),
+    /// An order's external ID, by its key in [`crate::order::RecentOrders`].
+    Order(Digest),
 }
 
 /// The queue of closed items to prune, and the high-water marks that prevent the reuse of pruned
@@ -96,6 +98,7 @@ impl ClosedItems {
             }
             ClosedItem::Deposit { .. }
             | ClosedItem::OwnPayment(_)
+            | ClosedItem::Order(_)
             | ClosedItem::PaymentRequest(_) => {}
         }
         item

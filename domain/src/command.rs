@@ -198,6 +198,17 @@ pub enum Command {
         initiator: UserId,
         expires_at: Timestamp,
     },
+    /// Like [`Self::RequestTransfer`], but no transaction is built until [`Self::RequestSigning`].
+    /// The API calls this `auto_sign: false`.
+    RequestDeferredTransfer {
+        intent: Intent,
+        proposal: ProposalId,
+        initiator: UserId,
+        expires_at: Timestamp,
+    },
+    /// Lets a deferred transfer be signed as soon as it is approved. This only schedules it: the
+    /// command has no signature, so a compromised server can forge it.
+    RequestSigning { transfer: TransferId, user: UserId },
     /// The server opens a proposal to refill one of our wallets that is running low.
     RequestRefill {
         intent: Intent,

@@ -4,16 +4,23 @@
 //! The ID of an order's transfer or proposal is derived from its external ID and its order date.
 //! Every reader of the log refuses an ID that was already used, so an order takes effect at most
 //! once, however often the server submits it. [`crate::decide`] runs these checks first.
+//!
+//! For a week, readers also refuse the external ID with another order date, or from another account
+//! of the same client. After that, only the server's API does, from a projection.
 
 use crate::{
-    AccountId, Command, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
+    AccountId, ClientId, Command, Digest, ErrorCode, Event, Intent, ProposalId, Refusal, State,
+    Stream, Timestamp, TransferId,
     id::{dated, is_derived},
     policy::Label,
-    proposal::Subject,
+    proposal::{ProposalEvent, Subject},
     reasons,
+    state::packed,
     text::as_text,
+    transfer::TransferEvent,
 };
-use std::{fmt, str::FromStr};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, fmt, str::FromStr};
 
 const MICROS_PER_DAY: u64 = 86_400_000_000;
 
@@ -104,24 +111,83 @@ impl Subject {
     }
 }
 
-/// Refuses an order that was already submitted.
+/// The orders of the last week, by a hash of their external ID, which bounds each one's size.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct RecentOrders {
+    #[serde(deserialize_with = "packed")]
+    transfers: BTreeMap<Digest, TransferId>,
+    #[serde(deserialize_with = "packed")]
+    book_transfers: BTreeMap<Digest, ProposalId>,
+}
+
+impl RecentOrders {
+    /// Records the order that `event` places, if any, and returns the key by which to prune it.
+    pub(crate) fn track(&mut self, stream: Stream, event: &Event) -> Option<Digest> {
+        if let Event::Transfer(TransferEvent::Requested(requested)) = event {
+            let key = transfer_key(requested.client, requested.intent.external_id.as_ref()?);
+            self.transfers.insert(key, requested.intent.transfer);
+            return Some(key);
+        }
+        let (Stream::Proposal(id), Event::Proposal(ProposalEvent::Opened(opened))) =
+            (stream, event)
+        else {
+            return None;
+        };
+        let Subject::BookTransfer(book_transfer) = &opened.subject else { return None };
+        let key = book_transfer_key(&book_transfer.external_id);
+        self.book_transfers.insert(key, id);
+        Some(key)
+    }
+
+    /// Prunes an order.
+    pub(crate) fn remove(&mut self, key: &Digest) {
+        self.transfers.remove(key);
+        self.book_transfers.remove(key);
+    }
+}
+
+fn transfer_key(client: ClientId, external_id: &Label) -> Digest {
+    let client = client.to_string();
+    Digest::tagged("strongroom/transfer-order/v1", &[client.as_str(), external_id.as_str()])
+}
+
+fn book_transfer_key(external_id: &Label) -> Digest {
+    Digest::tagged("strongroom/book-transfer-order/v1", &[external_id.as_str()])
+}
+
+/// Returns the transfer that has the intent's external ID, as far as the state remembers.
+fn earlier_transfer(state: &State, intent: &Intent) -> Option<TransferId> {
+    let external_id = intent.external_id.as_ref()?;
+    if state.transfers.contains_key(&intent.transfer) {
+        return Some(intent.transfer);
+    }
+    let client = state.active_account(intent.account).ok()?.client;
+    state.orders.transfers.get(&transfer_key(client, external_id)).copied()
+}
+
+/// Like [`earlier_transfer`], for a book transfer whose proposal would get the ID `id`.
+fn earlier_book_transfer(state: &State, id: ProposalId, external_id: &Label) -> Option<ProposalId> {
+    if state.proposals.contains_key(&id) {
+        return Some(id);
+    }
+    state.orders.book_transfers.get(&book_transfer_key(external_id)).copied()
+}
+
+/// Refuses an order whose external ID was already used.
 ///
 /// This must run before all other rules. The first request may have used up the balance or the
 /// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
-    let duplicate = if let Command::RequestTransfer { intent, .. } = command
-        && intent.external_id.is_some()
-        && state.transfers.contains_key(&intent.transfer)
+    let duplicate = if let Command::RequestTransfer { intent, .. } = command {
+        earlier_transfer(state, intent).map(reasons::external_id_used_by_transfer)
+    } else if let Command::Propose { proposal, subject: Subject::BookTransfer(order), .. } = command
     {
-        reasons::external_id_used_by_transfer(intent.transfer)
-    } else if let Command::Propose { proposal, subject: Subject::BookTransfer(_), .. } = command
-        && state.proposals.contains_key(proposal)
-    {
-        reasons::external_id_used_by_book_transfer(*proposal)
+        earlier_book_transfer(state, *proposal, &order.external_id)
+            .map(reasons::external_id_used_by_book_transfer)
     } else {
-        return Ok(());
+        None
     };
-    ErrorCode::IdTaken.refuse(duplicate)
+    duplicate.map_or(Ok(()), |reason| ErrorCode::ExternalIdConflict.refuse(reason))
 }
 
 /// Checks that an order's transfer ID is derived from its external ID, and that any other

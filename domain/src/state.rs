@@ -24,6 +24,7 @@ use crate::{
     key::Key,
     labels::Labels,
     lists::SanctionsLists,
+    order::RecentOrders,
     policy::Policy,
     price::Prices,
     proposal::{Opened, Proposal, ProposalEvent, Subject},
@@ -99,6 +100,8 @@ pub struct State {
     /// request is kept until it expires.
     #[serde(deserialize_with = "packed")]
     pub payment_requests: BTreeMap<String, TransferId>,
+    /// The external IDs of the last week's orders.
+    pub(crate) orders: RecentOrders,
     /// The outputs that each account must spend next after a cancellation.
     pub cancellations: Cancellations,
     /// The deposit ids that the transactions of internal transfers would have, so that none is
@@ -240,6 +243,7 @@ impl State {
                     self.closed.keep(id, network, height);
                 }
                 ClosedItem::Deposit { id, block: None } => self.prune_deposit(id),
+                ClosedItem::Order(key) => self.orders.remove(&key),
                 ClosedItem::OwnPayment(id) => {
                     self.own_payments.remove(&id);
                 }
@@ -297,6 +301,9 @@ impl State {
     /// [`Corrupt`] if the event doesn't belong to `stream`, or is impossible in the aggregate's
     /// state.
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
+        if let Some(key) = self.orders.track(stream, event) {
+            self.closed.add(ClosedItem::Order(key), time);
+        }
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
                 self.reconciliation.attestations.discard_all();

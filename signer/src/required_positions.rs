@@ -120,6 +120,8 @@ impl RequiredPositions {
             | TransferEvent::AttemptSigned(_)
             | TransferEvent::AttemptFound(_)
             | TransferEvent::SpedUp(_)
+            | TransferEvent::SigningDeferred(_)
+            | TransferEvent::SigningRequested(_)
             | TransferEvent::AttemptBroadcast(_) => {}
             TransferEvent::Refused(_)
             | TransferEvent::Confirmed(_)

@@ -99,6 +99,7 @@ fn created(command: &Command) -> u32 {
             | Command::DeriveAddress { .. }
             | Command::ChangeLabel { .. }
             | Command::RequestTransfer { .. }
+            | Command::RequestDeferredTransfer { .. }
             | Command::SpeedUpTransfer { .. }
             | Command::RequestInternalTransfer(_)
             | Command::Propose { .. }

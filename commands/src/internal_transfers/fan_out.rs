@@ -63,7 +63,7 @@ impl Competition {
     fn from_state(state: &State, wallet: WalletId, now: Timestamp) -> Self {
         let mut found = Self::default();
         for (transfer, request) in state.transfers_from(wallet) {
-            let is_unplanned = matches!(transfer, Transfer::Approved(_));
+            let is_unplanned = matches!(transfer, Transfer::Approved(_)) && !request.deferred;
             if request.internal.is_some() {
                 found.has_internal_transfer = true;
                 found.has_unplanned_fan_out |= is_unplanned && request.is_fan_out();

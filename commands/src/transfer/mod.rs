@@ -3,6 +3,7 @@
 //!
 //! | the log says | the next step | what a crash in it leaves |
 //! |---|---|---|
+//! | approved, but deferred | none, until a user requests signing or the approval expires | |
 //! | approved | `plan`: reserve funds and authorize the first attempt | nothing, or the attempt |
 //! | approved, and its network has batches | `batch`: the same for many transfers together | nothing, or the batch and its attempt |
 //! | approved, and a call that needs an allowance | `call`: request the grant, which is a transfer of its own | nothing, or the grant |
@@ -206,7 +207,10 @@ impl Job for Transfers {
             (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
                 Ok(Next::Wait(undone_wait(wait, block)))
             }
-            (Next::Wait(wait), _) => Ok(Next::Wait(self.alert_if_overdue(&transfer, wait))),
+            // A deferred transfer waits for its caller, so it is never overdue.
+            (Next::Wait(wait), _) if !transfer.is_deferred() => {
+                Ok(Next::Wait(self.alert_if_overdue(&transfer, wait)))
+            }
             (next, _) => Ok(next),
         }
     }
@@ -331,6 +335,9 @@ impl Transfers {
     fn blocked(&self, transfer: &Transfer) -> Option<StateReason> {
         let needs_signers = matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_));
         let request = transfer.request().filter(|_| needs_signers)?;
+        if request.deferred {
+            return Some(StateReason::new(strongroom_domain::reasons::transfer_signing_deferred()));
+        }
         // The next attempt of a canceled transfer is a cancellation, whatever the current one is.
         let returns = transfer.attempts().and_then(|attempts| {
             attempts

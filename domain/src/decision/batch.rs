@@ -40,6 +40,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let governance = state.governance.in_force()?;
     let transfer = state.transfer(id);
     let Transfer::Approved(request) = transfer else { return transfer.wrong_state() };
+    request.check_not_deferred()?;
     let intent = &request.intent;
     let wallet = state.active_wallet(intent.wallet)?;
     let key = state.key(wallet.key).active()?;

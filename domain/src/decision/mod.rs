@@ -192,6 +192,12 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let new_proposal = NewProposal { id: proposal, initiator, expires_at };
             request::request(state, &intent, new_proposal, now)
         }
+        C::RequestDeferredTransfer { intent, proposal, initiator, expires_at } => {
+            let transfer = intent.transfer;
+            let command = C::RequestTransfer { intent, proposal, initiator, expires_at };
+            Ok(request::defer_signing(transfer, decide(state, command, now)?))
+        }
+        C::RequestSigning { transfer, user } => request::request_signing(state, transfer, user),
         C::RequestRefill { intent, to, proposal, expires_at } => {
             let new_proposal = NewProposal { id: proposal, initiator: UserId::SERVER, expires_at };
             max_balance::refill(state, &intent, to, new_proposal, now)

@@ -8,13 +8,13 @@
 //! A later price therefore changes nothing, but a stricter policy does.
 
 use super::{
-    DecisionResult, accounts, calls, clients, freeze, holds, own_node,
+    DecisionResult, Events, accounts, calls, clients, freeze, holds, own_node,
     proposal::{self, NewProposal},
     screening,
 };
 use crate::{
-    ClientId, ErrorCode, Intent, Refusal, State, Timestamp, TransferId, UserId, WalletId,
-    cancellation,
+    ClientId, ErrorCode, Event, Intent, Refusal, State, Stream, Timestamp, TransferId, UserId,
+    WalletId, cancellation,
     governance::Role,
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
@@ -46,6 +46,21 @@ pub(super) fn request(
     }
     check_waiting(state, account.client)?;
     record_request(state, intent, None, new_proposal, now)
+}
+
+/// Adds the deferral to the events of a request. It directly follows `transfer.requested`, because
+/// the next event may be the policy's refusal.
+pub(super) fn defer_signing(id: TransferId, mut events: Vec<(Stream, Event)>) -> Events {
+    let later = events.split_off(events.len().min(1));
+    let deferred = transfer::TransferEvent::from(transfer::SigningDeferred {});
+    Events(events).and(Events::one(Stream::Transfer(id), deferred)).and(Events(later))
+}
+
+/// Ends a transfer's deferral. Changes nothing if it isn't deferred.
+pub(super) fn request_signing(state: &State, id: TransferId, user: UserId) -> DecisionResult {
+    state.governance.in_force()?.may(user, &[Role::Initiator])?;
+    let requested = transfer::SigningRequested { user };
+    state.decide_transfer(id, transfer::Command::RequestSigning(requested))
 }
 
 /// Enforces [`MAX_WAITING`] for `client`.

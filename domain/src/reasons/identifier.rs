@@ -20,10 +20,10 @@ crate::define_reasons! {
 
     external_id_used_by_transfer(transfer: TransferId) =
         "transfer {transfer} already has this external ID",
-        next "Check the status of that transfer";
+        next "Check the status of that transfer, and give a new order a new external ID";
     external_id_used_by_book_transfer(proposal: ProposalId) =
         "book transfer {proposal} already has this external ID",
-        next "Check the status of that book transfer";
+        next "Check the status of that book transfer, and give a new order a new external ID";
     order_id_mismatch(expected: String) =
         "an order with this external ID and order date must have the ID {expected}";
     id_reserved_for_orders() =

@@ -110,6 +110,9 @@ crate::define_reasons! {
         "this operation is not allowed in the transfer's current state ({state})";
     transfer_amount_zero() =
         "the amount must be greater than zero";
+    transfer_signing_deferred() =
+        "the transfer was created with `auto_sign: false`, and signing has not been requested",
+        next "Call POST /api/v1/transactions/ID/sign";
     transfer_already_exists() =
         "a transfer with this ID already exists";
 

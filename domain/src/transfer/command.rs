@@ -8,7 +8,8 @@
 use super::{
     Abstention, AttemptAuthorized, AttemptFound, AttemptRefused, AttemptSigned, AttemptsExpired,
     CanceledOnChain, CancellationApproved, Confirmed, FeeSubsidized, InternalRequested,
-    MaxFeeRaised, PartiallySigned, Refused, Requested, ReturnAuthorized, SpedUp, Stopped,
+    MaxFeeRaised, PartiallySigned, Refused, Requested, ReturnAuthorized, SigningRequested, SpedUp,
+    Stopped,
 };
 use crate::{Amount, ProposalId, Reason, UserId};
 
@@ -28,6 +29,8 @@ pub enum Command {
     Clear,
     /// Refuses a transfer that the caller has determined can never be paid.
     Refuse(Refused),
+    /// Ends the deferral of signing, if there is one. The caller has checked the user's role.
+    RequestSigning(SigningRequested),
     /// Records that the quorum approved the transfer.
     Approve,
     /// Records that the quorum rejected the transfer.

@@ -78,6 +78,15 @@ events! {
     /// The transfer passed compliance screening and now awaits approval.
     pub struct Cleared = "transfer.cleared" {}
 
+    /// The initiator deferred signing: no transaction is built until [`SigningRequested`].
+    pub struct SigningDeferred = "transfer.signing_deferred" {}
+
+    /// A user ended the deferral, so the transfer is signed as soon as it is approved.
+    pub struct SigningRequested = "transfer.signing_requested" {
+        /// The user who requested it.
+        pub user: UserId,
+    }
+
     /// The quorum approved the transfer.
     pub struct Approved = "transfer.approved" {}
 

@@ -126,12 +126,25 @@ impl Transfer {
 
     /// Records the entry that requested a new transfer, which its event doesn't contain.
     pub(crate) fn record_position(&mut self, position: Position) {
-        if let Self::PendingScreening(request)
-        | Self::AwaitingApproval(request)
-        | Self::Approved(request) = self
-        {
+        if let Some(request) = self.unplanned_request_mut() {
             request.position = position;
         }
+    }
+
+    /// Returns the request of an open transfer that has no attempt yet.
+    fn unplanned_request_mut(&mut self) -> Option<&mut TransferRequest> {
+        let (Self::PendingScreening(request)
+        | Self::AwaitingApproval(request)
+        | Self::Approved(request)) = self
+        else {
+            return None;
+        };
+        Some(request)
+    }
+
+    /// Returns whether the transfer gets no transaction until a user requests signing.
+    pub fn is_deferred(&self) -> bool {
+        self.request().is_some_and(|request| request.deferred)
     }
 
     /// Returns the attempts, or `None` before the first attempt and once the transfer is confirmed
@@ -247,6 +260,10 @@ impl Transfer {
                 request.approved_at = Some(time);
                 Self::Approved(request)
             }
+            (mut transfer, E::SigningDeferred(_) | E::SigningRequested(_)) => {
+                transfer.unplanned_request_mut()?.deferred = matches!(event, E::SigningDeferred(_));
+                transfer
+            }
             (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(ClosedTransfer::Rejected),
             (Self::Approved(mut request), E::MaxFeeRaised(raised)) => {
                 request.intent.max_fee = raised.max_fee;
@@ -339,6 +356,9 @@ impl Aggregate for Transfer {
             (Self::Unknown, C::RequestInternal(requested)) => Ok(vec![(*requested).into()]),
             (_, C::Request { .. } | C::RequestInternal(_)) => {
                 ErrorCode::IdTaken.refuse(reasons::transfer_already_exists())
+            }
+            (_, C::RequestSigning(requested)) if self.is_open() || self.is_confirmed() => {
+                Ok(if self.is_deferred() { vec![requested.into()] } else { Vec::new() })
             }
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),

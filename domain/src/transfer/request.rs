@@ -53,6 +53,9 @@ pub struct TransferRequest {
     /// Whether it is a batch, a member of one, or neither.
     #[serde(default, skip_serializing_if = "BatchRole::is_unbatched")]
     pub batch_role: BatchRole,
+    /// Whether it gets no transaction until a user requests signing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deferred: bool,
 }
 
 impl TransferRequest {
@@ -72,6 +75,7 @@ impl TransferRequest {
             subsidies: BTreeMap::new(),
             internal: None,
             batch_role: BatchRole::Alone,
+            deferred: false,
             intent,
         }
     }
@@ -93,6 +97,7 @@ impl TransferRequest {
             subsidies: BTreeMap::new(),
             internal: requested.refills.map(InternalTransfer::refill),
             batch_role: BatchRole::Alone,
+            deferred: false,
         }
     }
 
@@ -149,11 +154,20 @@ impl TransferRequest {
         }
     }
 
+    /// Refuses to give a deferred transfer a transaction, alone or in a batch.
+    pub(crate) fn check_not_deferred(&self) -> Result<(), Refusal> {
+        if self.deferred {
+            return ErrorCode::TransferState.refuse(reasons::transfer_signing_deferred());
+        }
+        Ok(())
+    }
+
     /// Decides the first attempt, which must have number 1 and stay within the max fee.
     pub(super) fn first_attempt(
         &self,
         attempt: AttemptAuthorized,
     ) -> Result<Vec<TransferEvent>, Refusal> {
+        self.check_not_deferred()?;
         if attempt.attempt != 1 {
             return ErrorCode::AttemptState.refuse(reasons::first_attempt_number_invalid());
         }

@@ -260,6 +260,7 @@ mod tests {
             subsidies: [].into(),
             internal: None,
             batch_role: crate::transfer::BatchRole::Alone,
+            deferred: false,
         }
     }
 

@@ -340,10 +340,10 @@ fn a_stricter_policy_applies_to_open_book_transfers() {
 fn the_external_id_of_a_book_transfer_is_used_once() {
     let mut ledger = exchange();
     post_book_transfer(&mut ledger, &sale("trades", 1_000));
-    refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
+    refused(&mut ledger, &sale("trades", 2_000), ErrorCode::ExternalIdConflict);
     let next_day =
         BookTransfer { order_date: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
-    post_book_transfer(&mut ledger, &next_day);
+    refused(&mut ledger, &next_day, ErrorCode::ExternalIdConflict);
     // Once the ID has been pruned from the state, its old order date prevents a replay.
     wait_until_pruned(&mut ledger);
     refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);

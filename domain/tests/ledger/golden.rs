@@ -161,6 +161,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     put(&mut failed, fail_on_chain(1, 1));
     let ledgers = vec![
         crate::subsidies::subsidized(false),
+        crate::orders::signed_on_request(),
         crate::stuck::sped_up(),
         crate::siblings::mirrored(),
         crate::batches::everything(),

@@ -126,11 +126,11 @@ fn an_external_id_is_used_once() {
     let withdrawal = order(&ledger);
     assert_eq!(outcome(&mut ledger, 1, withdrawal.clone()), "awaiting_approval");
     let other_amount = Intent { amount: Amount::new(2_000), ..withdrawal.clone() };
-    ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, other_amount), ErrorCode::ExternalIdConflict);
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
-    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::ExternalIdConflict);
 }
 
 /// A policy refusal is recorded as a transfer, which takes the ID.
@@ -140,7 +140,7 @@ fn a_request_that_the_policy_refuses_uses_up_its_external_id() {
     let withdrawal = order(&ledger);
     let not_allowlisted = Intent { destination: address("rltc1qstranger"), ..withdrawal.clone() };
     assert_eq!(outcome(&mut ledger, 1, not_allowlisted), "refused");
-    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::ExternalIdConflict);
 }
 
 /// A refused command writes no entry, so the order can be retried.
@@ -201,18 +201,20 @@ fn no_other_withdrawal_can_have_the_id_of_an_order() {
 }
 
 #[test]
-fn another_account_or_day_can_have_the_same_external_id() {
+fn another_day_or_account_of_the_client_cannot_have_the_same_external_id() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
         let day = Date::from_timestamp(now.plus_seconds(days * DAY_S));
         with_external_id(intent(1, wallet, 1_000), "withdrawal-1", day)
     };
-    for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
-        assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting_approval");
-    }
     // The order date may be at most one day ahead.
-    ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), ErrorCode::IdDate);
+    ledger.refused(request(&ledger, 1, ordered_in(2, LTC_WALLET)), ErrorCode::IdDate);
+    assert_eq!(outcome(&mut ledger, 1, ordered_in(0, LTC_WALLET)), "awaiting_approval");
+    for (days, wallet) in [(0, ETH_WALLET), (1, LTC_WALLET)] {
+        let repeated = request(&ledger, 2, ordered_in(days, wallet));
+        ledger.refused(repeated, ErrorCode::ExternalIdConflict);
+    }
 }
 
 #[test]
@@ -311,4 +313,56 @@ fn a_withdrawal_with_an_attempt_cannot_be_canceled() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.refused(cancel_by(INITIATOR), ErrorCode::TransferState);
+}
+
+/// Builds a ledger in which transfer 1 is requested with `auto_sign: false`.
+fn deferred() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    ledger.run(Command::RequestDeferredTransfer {
+        intent: intent(1, ETH_WALLET, 1_000),
+        proposal: transfer_proposal(1),
+        initiator: INITIATOR,
+        expires_at: ledger.in_an_hour(),
+    });
+    ledger
+}
+
+fn request_signing(user: UserId) -> Command {
+    Command::RequestSigning { transfer: transfer(1), user }
+}
+
+/// Builds a ledger in which a deferred transfer got its first attempt.
+pub(crate) fn signed_on_request() -> TestLedger {
+    let mut ledger = deferred();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TransferState);
+    ledger.refused(request_signing(AUDITOR), ErrorCode::RoleMissing);
+    ledger.run(request_signing(INITIATOR));
+    ledger.run(ledger.attempt(1, 1));
+    ledger
+}
+
+#[test]
+fn a_deferred_transfer_gets_no_attempt_until_signing_is_requested() {
+    assert_eq!(signed_on_request().execute(request_signing(INITIATOR)), Ok(vec![]));
+}
+
+#[test]
+fn requesting_signing_does_not_replace_the_quorum() {
+    let mut ledger = deferred();
+    ledger.run(request_signing(INITIATOR));
+    assert_eq!(ledger.execute(request_signing(INITIATOR)), Ok(vec![]));
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TransferState);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.run(ledger.attempt(1, 1));
+}
+
+#[test]
+fn a_deferred_transfer_expires_with_its_approval() {
+    let mut ledger = deferred();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.wait(3 * DAY_S);
+    ledger.run(Command::ExpireProposal { proposal: transfer_proposal(1) });
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "expired");
+    ledger.refused(request_signing(INITIATOR), ErrorCode::TransferState);
 }

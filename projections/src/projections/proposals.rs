@@ -63,6 +63,7 @@ pub static PROPOSALS: Projection = Projection {
             "The transfer's or book transfer's number in the accounting system.",
         )
         .found_by(Lookup::Part)
+        .filterable()
         .optional(),
         Column::id("initiator", "The user who asks. This user can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),

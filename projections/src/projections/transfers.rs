@@ -82,6 +82,7 @@ pub static TRANSFERS: Projection = Projection {
             &["low", "medium", "high"],
             "How quickly the transfer should confirm. A speed-up sets it to `high`.",
         ),
+        Column::boolean("auto_sign", "Whether signing starts by itself after the approval, without a call to `/sign`."),
         Column::id(
             "initiator",
             "The user who requested the transfer. Empty if it only moves something between our wallets' \
@@ -285,17 +286,14 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             set_state("confirmed", in_block(*attempt, transaction, block, *paid, *fee))
         }
         // The transfer isn't over, because its transactions can still get into another block.
-        E::Reverted(_) => {
-            let unset =
-                json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null });
-            set_state("broadcast", unset)
-        }
+        E::Reverted(_) => set_state("broadcast", not_in_block()),
         E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => set_state(
             "canceled_on_chain",
             in_block(*attempt, transaction, block, Amount::ZERO, *fee),
         ),
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::FeeSubsidized(subsidized) => set(json!({ "fee_subsidy": subsidized.total })),
+        E::SigningDeferred(_) => set(json!({ "auto_sign": false })),
         E::SpedUp(_) => set(json!({ "priority": Priority::High })),
         E::Refused(refused) => {
             set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
@@ -314,6 +312,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         // These leave the state as it is. A finalized transfer is confirmed already, and the blockchain decides what
         // becomes of an abandoned one.
         E::Finalized(_)
+        | E::SigningRequested(_)
         | E::CancellationApproved(_)
         | E::AttemptRefused(_)
         | E::AttemptFound(_)
@@ -363,7 +362,7 @@ fn common_columns(logged: &LoggedEvent<'_>, intent: &Intent, priced: Option<&Val
         "amount": intent.amount, "external_id": intent.external_id, "order_date": intent.order_date(),
         "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
-        "priority": intent.priority,
+        "priority": intent.priority, "auto_sign": true,
         "max_fee": intent.max_fee, "changed_at": logged.time, "call": call,
     });
     joined(columns, value_columns(priced))
@@ -381,6 +380,11 @@ fn in_block(
         "attempt": attempt, "txid": transaction, "block_height": block.height,
         "block_hash": block.hash, "paid": paid, "fee": fee,
     })
+}
+
+/// The columns that a reorg clears.
+fn not_in_block() -> Value {
+    json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null })
 }
 
 fn apply_attempt(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {

@@ -195,6 +195,8 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.return_authorized",
     "transfer.max_fee_raised",
     "transfer.sped_up",
+    "transfer.signing_deferred",
+    "transfer.signing_requested",
     "transfer.fee_subsidized",
     "transfer.cancellation_approved",
     "transfer.canceled_on_chain",

@@ -54,6 +54,7 @@ fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
         subsidies: [].into(),
         internal: None,
         batch_role: strongroom_domain::transfer::BatchRole::Alone,
+        deferred: false,
     };
     (bus.read(|state| Payer::from_state(state, &request)).unwrap(), request)
 }

@@ -207,6 +207,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::InternalRequested(_)
         | TransferEvent::BatchFormed(_)
         | TransferEvent::Refused(_)
+        | TransferEvent::SigningDeferred(_)
         | TransferEvent::Cleared(_) => ChapterTitle::Request,
         TransferEvent::Approved(_) => ChapterTitle::Approval,
         TransferEvent::AttemptAuthorized(_)
@@ -217,6 +218,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::ReturnAuthorized(_)
         | TransferEvent::MaxFeeRaised(_)
         | TransferEvent::SpedUp(_)
+        | TransferEvent::SigningRequested(_)
         | TransferEvent::FeeSubsidized(_)
         | TransferEvent::CancellationApproved(_)
         | TransferEvent::AttemptRefused(_)

@@ -87,6 +87,10 @@ impl TransferNarrator<'_> {
                 subsidized.account,
                 self.fee(subsidized.total)
             ),
+            TransferEvent::SigningDeferred(_) => "It is signed only on request.".into(),
+            TransferEvent::SigningRequested(requested) => {
+                format!("{} requested signing.", self.narrator.user(requested.user))
+            }
             TransferEvent::SpedUp(sped_up) => {
                 format!("{} sped it up, within its max fee.", self.narrator.user(sped_up.user))
             }

@@ -46,8 +46,13 @@ define_reasons! {
         "an internal transfer has no initiator who could cancel it",
         next "Ask a security officer to stop it";
     cancel_in_wrong_state(state: &str) = "a transfer in the state {state} can't be canceled";
-    signing_before_approval() = "the transfer can't be signed until it is approved";
-    signing_in_wrong_state(state: &str) = "a transfer in the state {state} can't be signed";
+    client_has_no_account_in_asset(asset: Asset) =
+        "the client has no account in {asset}",
+        next "Check `client_id` and `asset`";
+    client_has_several_accounts_in_asset(asset: Asset) =
+        "`client_id` is ambiguous, because the client has several accounts in {asset}",
+        next "Name the one that pays in `account_id`";
+    order_already_placed() = "this order was already placed, so its fee is not estimated again";
     invoice_exceeds_node_headroom(wallet: WalletId, amount: AssetAmount, headroom: AssetAmount) =
         "the node of wallet {wallet} may currently receive at most {headroom}, but the invoice \
          would be for {amount}",

@@ -111,7 +111,12 @@ impl PsbtCommand {
                     Some(path) => read(path)?,
                     None => STANDARD.encode(scan(Content::Psbt)?),
                 };
-                stdout.json(&config.post(&url_path, &json!({ "psbt": psbt }))?)
+                stdout.json(
+                    &config.post(
+                        &format!("/transactions/{transfer}/sign"),
+                        &json!({ "psbt": psbt }),
+                    )?,
+                )
             }
         }
     }

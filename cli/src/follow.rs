@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_domain::{
-    Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, TransferId,
+    AccountId, Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, TransferId,
     approval_message::Vote,
     call::{Call, Function},
     policy::Label,
@@ -338,7 +338,7 @@ fn external_id_of(subject: &Subject) -> Option<&Label> {
 /// Names the first field of the order that the proposal doesn't agree with.
 ///
 /// These functions name every field of their types, so that a new one doesn't compile until it is compared. They leave
-/// out `expires_in_s`, because the server can request an order as late as it wants anyway.
+/// out `expires_in_s` and `auto_sign`, because the server can request an order as late as it wants anyway.
 fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Option<&'static str>> {
     if let Subject::Transfer(transfer) = subject {
         return Ok(withdrawal_difference(&transfer.intent, &serde_json::from_slice(order)?));
@@ -361,16 +361,20 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
     let RequestTransaction {
         external_id,
         order_date,
-        account,
-        wallet,
+        client_id,
+        account_id,
+        wallet_id,
         asset,
         amount,
+        amount_decimal,
         subtract_fee,
         destination,
         call,
         max_fee,
+        max_fee_decimal,
         priority,
-        fee_account,
+        fee_account_id,
+        auto_sign: _,
         expires_in_s: _,
     } = order;
     // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
@@ -391,30 +395,33 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         max_fee: proposed_max_fee,
         priority: proposed_priority,
     } = intent;
+    // The server could lie about who owns an account, so a client identifies only the one that is derived from it.
+    let account = account_id.or_else(|| client_id.map(|client| AccountId::derive(client, *asset)));
     // The log takes each id once, so the server can't have an order paid again under another day.
-    let ordered_id = external_id
-        .as_ref()
-        .zip(*order_date)
-        .map(|(external_id, day)| TransferId::for_order(*account, external_id, day));
+    let ordered_id =
+        order_date.map(|day| TransferId::for_order(*proposed_account, external_id, day));
     // All invoices of a node have the same address. They differ in their payment hash, which is in the request.
     let is_payee = payable(*network, destination).is_ok_and(|Payable { to, requested_payment }| {
         to == *proposed_address
             && requested_payment.map(|(invoice, _)| invoice) == *proposed_invoice
     });
     first_unequal(&[
-        ("external_id", external_id == proposed_external_id),
-        ("account", account == proposed_account),
+        ("external_id", Some(external_id) == proposed_external_id.as_ref()),
+        ("account_id", account == Some(*proposed_account)),
         ("order_date", ordered_id == Some(*transfer)),
-        ("wallet", wallet == proposed_wallet),
+        ("wallet_id", wallet_id == proposed_wallet),
         ("asset", asset == proposed_asset),
-        ("amount", amount == proposed_amount),
+        ("amount", *amount == Some(*proposed_amount)),
+        // Orders must be in base units, because the server could lie about an asset's decimals.
+        ("amount_decimal", amount_decimal.is_none()),
+        ("max_fee_decimal", max_fee_decimal.is_none()),
         ("subtract_fee", subtract_fee == proposed_subtract_fee),
         ("destination", is_payee),
         ("priority", priority == proposed_priority),
         ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
         // If the order leaves these two to the server, the policy limits them.
         ("max_fee", max_fee.is_none_or(|limit| limit == *proposed_max_fee)),
-        ("fee_account", fee_account.is_none_or(|payer| payer == *proposed_fee_account)),
+        ("fee_account_id", fee_account_id.is_none_or(|payer| payer == *proposed_fee_account)),
     ])
 }
 
@@ -456,7 +463,7 @@ mod tests {
     /// An order of 3 wei, with one field added or replaced.
     fn order_with(field: &str, value: Value) -> RequestTransaction {
         let mut order = json!({
-            "external_id": "withdrawal-1", "order_date": "2026-12-21", "account": ID, "wallet": ID,
+            "external_id": "withdrawal-1", "order_date": "2026-12-21", "account_id": ID, "wallet_id": ID,
             "asset": "ethereum/eth", "amount": "3", "destination": ADDRESS,
         });
         order[field] = value;
@@ -466,22 +473,23 @@ mod tests {
     /// The intent that an honest server makes of an order.
     fn honest(order: &RequestTransaction, network: Network) -> Intent {
         let payee = payable(network, &order.destination).unwrap();
-        let external_id = order.external_id.clone().unwrap();
+        let external_id = order.external_id.clone();
+        let account = order.account_id.unwrap();
         Intent {
-            transfer: TransferId::for_order(order.account, &external_id, order.order_date.unwrap()),
+            transfer: TransferId::for_order(account, &external_id, order.order_date.unwrap()),
             external_id: Some(external_id),
-            account: order.account,
-            wallet: order.wallet,
+            account,
+            wallet: order.wallet_id,
             network,
             asset: order.asset,
-            amount: order.amount,
+            amount: order.amount.unwrap(),
             subtract_fee: false,
             destination: payee.to,
             request: payee.requested_payment.map(|(invoice, _)| invoice),
             call: None,
             to_contract: false,
             priority: strongroom_domain::Priority::Medium,
-            fee_account: order.account,
+            fee_account: account,
             max_fee: Amount::new(100),
         }
     }
@@ -492,11 +500,14 @@ mod tests {
         let intent = honest(&order, order.asset.network());
         for (field, same, other) in [
             ("external_id", json!("withdrawal-1"), json!("Withdrawal-1")),
-            ("external_id", json!("withdrawal-1"), Value::Null),
             ("order_date", json!("2026-12-21"), json!("2026-12-20")),
             ("order_date", json!("2026-12-21"), Value::Null),
-            ("account", json!(ID), json!(OTHER_ID)),
-            ("wallet", json!(ID), json!(OTHER_ID)),
+            ("account_id", json!(ID), json!(OTHER_ID)),
+            ("account_id", json!(ID), Value::Null),
+            ("amount", json!("3"), Value::Null),
+            ("amount_decimal", Value::Null, json!("3")),
+            ("max_fee_decimal", Value::Null, json!("1")),
+            ("wallet_id", json!(ID), json!(OTHER_ID)),
             ("asset", json!("ethereum/eth"), json!("ethereum/usdc")),
             ("amount", json!("3"), json!("3000000000000000000")),
             ("subtract_fee", json!(false), json!(true)),
@@ -504,7 +515,7 @@ mod tests {
             ("destination", json!(ADDRESS.to_lowercase()), json!(OTHER_ADDRESS)),
             ("destination", json!(ADDRESS), json!("not an address")),
             ("max_fee", json!("100"), json!("101")),
-            ("fee_account", json!(ID), json!(OTHER_ID)),
+            ("fee_account_id", json!(ID), json!(OTHER_ID)),
         ] {
             assert_eq!(withdrawal_difference(&intent, &order_with(field, same)), None, "{field}");
             assert_eq!(withdrawal_difference(&intent, &order_with(field, other)), Some(field));

@@ -72,7 +72,8 @@ impl LightningCommand {
                 let account_details = config.get(&format!("/accounts/{account}"))?;
                 let asset = account_details.pointer("/account/asset");
                 let request = json!({
-                    "account": account, "wallet": wallet, "asset": asset,
+                    "external_id": format!("cli-{}", uuid::Uuid::now_v7()),
+                    "account_id": account, "wallet_id": wallet, "asset": asset,
                     "amount": amount, "destination": to, "max_fee": max_fee,
                 });
                 config.post("/transactions", &request)?

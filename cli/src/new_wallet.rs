@@ -181,7 +181,8 @@ impl WalletPay {
         };
         let amount = parse_amount(&self.amount, decimals)?;
         let request = json!({
-            "wallet": self.wallet, "account": self.account, "asset": asset, "amount": amount,
+            "external_id": format!("cli-{}", uuid::Uuid::now_v7()),
+            "wallet_id": self.wallet, "account_id": self.account, "asset": asset, "amount": amount,
             "destination": self.destination, "call": call,
         });
         let response = server.post("/transactions", &request).await?;

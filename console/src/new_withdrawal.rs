@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
-    Amount, Asset, ClientId, Date, Priority, UserId,
+    Amount, Asset, ClientId, Priority, UserId,
     call::{Call, CallParameter, Function},
     policy::Destination,
 };
@@ -57,6 +57,15 @@ struct FormValues {
 }
 
 impl FormValues {
+    /// The default comes from the idempotency key, so that sending the same form again is the same order.
+    fn external_id_or_default(&self) -> String {
+        match (self.external_id.trim(), self.key.as_str()) {
+            ("", "") => format!("console-{}", Uuid::now_v7()),
+            ("", key) => format!("console-{key}"),
+            (typed, _) => typed.to_owned(),
+        }
+    }
+
     fn value(&self, name: &str) -> &str {
         self.values.get(&format!("value-{name}")).map_or("", |value| value.trim())
     }
@@ -345,12 +354,10 @@ async fn check_form(
     }
     let complete = amount.zip(typed.or(listed)).filter(|_| mistakes.first().is_none());
     let Some((amount, destination)) = complete else { return Ok(None) };
-    let external_id = Some(form.external_id.trim()).filter(|text| !text.is_empty());
     let body = json!({
-        "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "max_fee": max_fee, "external_id": external_id, "call": call,
+        "account_id": form.account, "wallet_id": form.wallet, "asset": asset, "amount": amount,
+        "destination": destination, "max_fee": max_fee, "external_id": form.external_id_or_default(), "call": call,
         "priority": form.priority,
-        "order_date": external_id.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is a response for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {
@@ -414,6 +421,7 @@ async fn preview_withdrawal(
     if let Some(max_fee) = body.get_mut("max_fee") {
         *max_fee = json!(response.max_fee);
     }
+    let amount = request.amount.unwrap_or_default();
     let fee_asset = request.asset.network().native_asset();
     let decision = response.decision.unwrap_or_default();
     let quorums = decision.get("quorums").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
@@ -424,8 +432,8 @@ async fn preview_withdrawal(
         approvers: approver_names(context, quorums),
         time_lock: if time_lock == 0 { "None".to_owned() } else { duration(time_lock) },
         rules: rules(&decision),
-        amount: full_amount(&context.tokens, request.amount, request.asset),
-        asset: asset_and_value(context, request.amount, request.asset),
+        amount: full_amount(&context.tokens, amount, request.asset),
+        asset: asset_and_value(context, amount, request.asset),
         destination: address(&request.destination),
         call: call.map(|call| calls::facts(context, call, request.asset.network())),
         fee: response.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),

@@ -69,7 +69,7 @@ def request_withdrawal(client, external_id, address):
     asset = client.buys
     compliance(f"/clients/{client.id}/payees", {"network": asset.split("/")[0], "address": address, "own": True})
     orders[external_id] = {
-        "external_id": external_id, "order_date": TODAY, "account": client.accounts[asset], "wallet": config["assets"][asset]["wallet"],
+        "external_id": external_id, "order_date": TODAY, "account_id": client.accounts[asset], "wallet_id": config["assets"][asset]["wallet"],
         "asset": asset, "amount": str(LOT[asset] // 2), "destination": address,
     }
     return custody("/transactions", orders[external_id])["transaction"]

@@ -397,11 +397,12 @@ impl Desk {
         request
     }
 
-    /// The JSON body of a withdrawal request.
+    /// The JSON body of a withdrawal request, with a new external ID.
     pub fn request(&self, payment: &Payment) -> Value {
         json!({
-            "account": payment.custody.account,
-            "wallet": payment.custody.wallet,
+            "external_id": fresh_key(),
+            "account_id": payment.custody.account,
+            "wallet_id": payment.custody.wallet,
             "asset": payment.custody.network.native_asset().to_string(),
             "amount": payment.amount.to_string(),
             "destination": payment.destination,

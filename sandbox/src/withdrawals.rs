@@ -255,8 +255,9 @@ impl Withdrawals {
     fn next_request(&self) -> Value {
         let invoice = self.invoices.lock().unwrap_or_else(PoisonError::into_inner).pop();
         json!({
-            "account": self.custody.account,
-            "wallet": self.custody.wallet,
+            "external_id": Uuid::now_v7().to_string(),
+            "account_id": self.custody.account,
+            "wallet_id": self.custody.wallet,
             "asset": self.asset.to_string(),
             "amount": self.amount.to_string(),
             "destination": invoice.as_ref().unwrap_or(&self.destination),

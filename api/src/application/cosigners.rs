@@ -5,18 +5,14 @@
 //! cosigners, and signatures that the log has already. Only new ones are recorded, each by a command of its own.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_commands::transfer::{Cosigner, PsbtError, StoredAttempt};
 use strongroom_domain::{
     Command, ErrorCode, Refusal, TransferId, governance::Role, transfer::PartiallySigned,
 };
-use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
-    operation::{get, post},
-    views,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::get, views,
 };
 use crate::{authorization::Permission, reasons};
 
@@ -38,19 +34,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             // Signing begins with it, so an administrator may not, even if they have another role.
             .permission(Permission::changing(&[Role::Initiator])),
-        post("import_psbt", "/api/v1/transactions/{id}/psbt", Application::import_psbt)
-            .says("Records signatures of cosigners of a multisig wallet.", "")
-            .roles(&[Role::Initiator])
-            .body_up_to(MAX_PSBT_BYTES),
     ]
-}
-
-/// A transaction that a cosigner has signed.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ImportPsbt {
-    /// The signed transaction, as a PSBT in base64 (BIP 174).
-    psbt: String,
 }
 
 impl From<PsbtError> for ApiError {
@@ -85,30 +69,32 @@ impl Application {
 
     /// Records every new signature in a PSBT. If the server stops in between, the same request records the rest when it
     /// is repeated, and returns the places of all.
-    async fn import_psbt(self, call: Call<ImportPsbt>) -> Result<views::PsbtImported, ApiError> {
-        let id: TransferId = call.id()?;
-        let Call { caller, request, idempotency, .. } = call;
-        self.transfer(&caller, id).await?;
+    pub(super) async fn import_psbt(
+        &self,
+        caller: &Caller,
+        idempotency: &IdempotentRequest,
+        id: TransferId,
+        psbt: &str,
+    ) -> Result<Vec<u32>, ApiError> {
         let bytes = STANDARD
-            .decode(request.psbt.trim())
+            .decode(psbt.trim())
             .map_err(|error| ApiError::Malformed(format!("`psbt` isn't base64: {error}")))?;
-        let recorded_before = self.imported(&caller, &idempotency, id).await?;
+        let mut places = self.imported(caller, idempotency).await?;
         let new_signatures = self.new_signatures(id, bytes).await;
-        let (attempt, new_signatures) = match (new_signatures, &recorded_before) {
-            (Ok(attempt_and_signatures), _) => attempt_and_signatures,
+        let (attempt, new_signatures) = match new_signatures {
+            Ok(attempt_and_signatures) => attempt_and_signatures,
             // An earlier request with this Idempotency-Key recorded everything, but its response was lost.
-            (Err(ApiError::Refused(_) | ApiError::Malformed(_)), Some(recorded)) => {
-                return Ok(recorded.clone());
+            Err(ApiError::Refused(_) | ApiError::Malformed(_)) if !places.is_empty() => {
+                return Ok(places);
             }
-            (Err(error), _) => return Err(error),
+            Err(error) => return Err(error),
         };
-        let mut places = recorded_before.map(|recorded| recorded.places).unwrap_or_default();
         for partial in new_signatures {
             let place = partial.place;
             let response = json!({ "transaction": id, "attempt": attempt, "place": place });
             let idempotency = idempotency.clone().part(&place.to_string());
             let command = Command::RecordPartial { transfer: id, partial };
-            let outcome = self.execute(&caller, idempotency, command, response).await?;
+            let outcome = self.execute(caller, idempotency, command, response).await?;
             // Without a position, the log had the signature already: another caller recorded it a
             // moment ago.
             if outcome.position.is_some() {
@@ -122,8 +108,7 @@ impl Application {
             )
             .into());
         }
-        let transaction = id.to_string();
-        Ok(views::PsbtImported { transaction, attempt, places })
+        Ok(places)
     }
 
     /// Returns the attempt's number, and the signatures in the PSBT that the log doesn't have.
@@ -140,26 +125,20 @@ impl Application {
         .await
     }
 
-    /// Returns what an earlier request with this Idempotency-Key recorded. `None`: nothing.
+    /// Returns the places whose signatures an earlier request with this Idempotency-Key recorded.
     async fn imported(
         &self,
         caller: &Caller,
         idempotency: &IdempotentRequest,
-        id: TransferId,
-    ) -> Result<Option<views::PsbtImported>, ApiError> {
-        let mut imported: Option<views::PsbtImported> = None;
+    ) -> Result<Vec<u32>, ApiError> {
+        let mut places = Vec::new();
         for place in 1..=MAX_COSIGNERS {
             let key = idempotency.clone().part(&place.to_string()).into_key(caller);
-            let Some(outcome) = self.bus().stored_outcome(&key).await? else { continue };
-            let attempt = outcome.subject.get("attempt").and_then(Value::as_u64);
-            let attempt = attempt.and_then(|number| number.try_into().ok());
             // Without a position, that request recorded nothing for this place.
-            let (Some(attempt), Some(_)) = (attempt, outcome.position) else { continue };
-            let transaction = id.to_string();
-            let none = views::PsbtImported { transaction, attempt, places: Vec::new() };
-            imported.get_or_insert(none).places.push(place);
+            let outcome = self.bus().stored_outcome(&key).await?;
+            places.extend(outcome.and_then(|outcome| outcome.position).map(|_| place));
         }
-        Ok(imported)
+        Ok(places)
     }
 
     /// Empty if the wallet has no cosigners, or nothing waits for signatures.

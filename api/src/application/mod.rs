@@ -18,6 +18,7 @@ mod log;
 mod metrics;
 mod offline_sessions;
 mod operation;
+mod orders;
 mod paging;
 mod presenter;
 mod proposals;

@@ -36,7 +36,8 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
                  for transfers that are stuck have routes of their own. A book transfer whose external ID was \
-                 used is refused with the code `id_taken`, and the response names its proposal.",
+                 used returns the original if it is identical, and is otherwise refused with the code \
+                 `external_id_conflict`.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -75,7 +76,20 @@ impl Application {
     ) -> Result<views::ProposalOpened, ApiError> {
         let OpenProposal { subject, expires_in_s } = call.request;
         let subject = self.complete(subject).await?;
-        self.propose(&call.caller, call.idempotency, subject, expires_in_s).await
+        let Subject::BookTransfer(order) = &subject else {
+            return self.propose(&call.caller, call.idempotency, subject, expires_in_s).await;
+        };
+        if let Some(original) = self.original_book_transfer(order).await? {
+            return Ok(original);
+        }
+        let result: Result<views::ProposalOpened, ApiError> =
+            self.propose(&call.caller, call.idempotency, subject.clone(), expires_in_s).await;
+        if self.lost_race(result.as_ref().err()).await?
+            && let Some(original) = self.original_book_transfer(order).await?
+        {
+            return Ok(original);
+        }
+        result
     }
 
     /// Asks the quorum that decides about `subject`.
@@ -86,22 +100,14 @@ impl Application {
         subject: Subject,
         expires_in_s: Option<u64>,
     ) -> Result<T, ApiError> {
-        let ordered = subject.proposal_id();
-        let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
+        let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let longest_s = self.bus().read(|state| {
             state.governance.in_force().ok().map(|active| active.proposal_lifetime_s(&subject))
         });
         let expires_at = self.expiry(expires_in_s.or(longest_s));
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
-        let result = self.respond(caller, idempotency, command, response).await;
-        if ordered.is_some()
-            && let Err(ApiError::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. })) =
-                result
-        {
-            return Err(ApiError::AlreadyProposed { refusal, proposal });
-        }
-        result
+        self.respond(caller, idempotency, command, response).await
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.

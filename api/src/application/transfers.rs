@@ -5,12 +5,12 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
-    CommandError, Outcome, Request, recorded,
+    CommandError, Request,
     transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, Actor, AddressPath, Amount, Command, ErrorCode, Event, Intent, ProposalId, Refusal,
-    State, Stream, TransferId, UserId, decide,
+    AccountId, Actor, AddressPath, Amount, Command, Date, ErrorCode, Event, Intent, ProposalId,
+    Refusal, State, Stream, Timestamp, TransferId, UserId, decide,
     governance::Role,
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
     reasons::transfer_cancel_requires_initiator,
@@ -18,16 +18,16 @@ use strongroom_domain::{
     wallet::OutPoint,
 };
 use strongroom_projections::{ATTEMPTS, REFUSALS, Row, TRANSFERS};
-use strongroom_store::Position;
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, Operation, calls,
+    ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, Operation, calls,
     operation::{post, post_without_body},
+    orders::{WithdrawalOrder, refusal_in},
     parse_response, views,
 };
 use crate::{
-    authorization::{LoadShedding, Permission, READERS},
+    authorization::{LoadShedding, Permission},
     reasons,
 };
 
@@ -38,8 +38,9 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Requests a transfer.",
                 "If the policy forbids it, the response names the rule. If not, users can approve \
-                 the transfer. Signers sign it when enough users have done so. An `external_id` that \
-                 was used is refused with the code `id_taken`, and the response names its transfer.",
+                 the transfer. Signers sign it when enough users have done so. If the client has used \
+                 the `external_id`, an identical request returns the original, and a different one is \
+                 refused with the code `external_id_conflict`.",
             )
             .roles(&[Role::Initiator])
             .step_up()
@@ -60,18 +61,16 @@ pub(super) fn operations() -> Vec<Operation> {
         .permission(Permission::reading(&[Role::Initiator]).for_one_client())
         .without_key()
         .pages(&["/withdrawals/new"]),
-        post_without_body(
-            "report_signing",
-            "/api/v1/transactions/{id}/sign",
-            Application::report_signing,
-        )
-        .says(
-            "Says how far the signing of a transfer is.",
-            "This changes nothing, so it needs no `Idempotency-Key`. Signing starts by itself \
-             after the approval.",
-        )
-        .permission(Permission::reading(READERS).for_one_client())
-        .without_key(),
+        post("sign_transfer", "/api/v1/transactions/{id}/sign", Application::sign_transfer)
+            .says(
+                "Releases a transfer for signing, or adds cosigners' signatures to it.",
+                "With `{}`, it releases a transfer that was created with `auto_sign: false`. This may \
+                 precede the approval, because signers always wait for the quorum, and repeating it \
+                 changes nothing. With `psbt`, it records signatures of a multisig wallet's cosigners.",
+            )
+            .roles(&[Role::Initiator])
+            .for_one_client()
+            .body_up_to(MAX_PSBT_BYTES),
         post_without_body(
             "cancel_transfer",
             "/api/v1/transactions/{id}/cancel",
@@ -120,52 +119,45 @@ fn recovery_operations() -> [Operation; 2] {
 
 impl Application {
     /// Checks what needs neither the policy nor a node. [`Self::complete_intent`] adds the rest.
-    fn intent(&self, caller: &Caller, request: &RequestTransaction) -> Result<Intent, ApiError> {
-        self.require_account(caller, request.account)?;
-        let network = self.bus().read(|state| state.network_of(request.wallet));
+    async fn intent(&self, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
+        let request = &order.request;
+        let account = self.paying_account(order).await?;
+        let network = self.bus().read(|state| state.network_of(request.wallet_id));
         let network = network.unwrap_or_else(|| request.asset.network());
         let payable = strongroom_chains::payable(network, &request.destination)
             .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
         if let Some((_, amount)) = payable
             .requested_payment
             .as_ref()
-            .filter(|(_, invoice_amount)| *invoice_amount != request.amount)
+            .filter(|(_, invoice_amount)| *invoice_amount != order.amount)
         {
             let asset = network.native_asset();
             let reason = reasons::amount_differs_from_invoice(
                 asset.amount(*amount),
-                asset.amount(request.amount),
+                asset.amount(order.amount),
             );
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
-        let fee_account = self.bus().read(|state| fee_account(state, request));
-        let transfer = match (&request.external_id, request.order_date) {
-            (Some(external_id), Some(day)) => {
-                TransferId::for_order(request.account, external_id, day)
-            }
-            (None, None) => TransferId(self.bus().new_id()),
-            (Some(_), None) | (None, Some(_)) => {
-                let reason =
-                    "send both `external_id` and `order_date`, the day of the order, or neither";
-                return Err(ApiError::Malformed(reason.to_owned()));
-            }
-        };
+        let fee_account = self.bus().read(|state| fee_account(state, request, account));
+        let order_date =
+            request.order_date.unwrap_or_else(|| Date::from_timestamp(self.bus().now()));
+        let transfer = TransferId::for_order(account, &request.external_id, order_date);
         Ok(Intent {
             transfer,
-            account: request.account,
-            wallet: request.wallet,
+            account,
+            wallet: request.wallet_id,
             network,
             asset: request.asset,
-            amount: request.amount,
+            amount: order.amount,
             subtract_fee: request.subtract_fee,
             destination: payable.to,
             request: payable.requested_payment.map(|(request, _)| request),
             call: None,
             to_contract: false,
             priority: request.priority,
-            external_id: request.external_id.clone(),
+            external_id: Some(request.external_id.clone()),
             fee_account,
-            max_fee: request.max_fee.unwrap_or_default(),
+            max_fee: order.max_fee.unwrap_or_default(),
         })
     }
 
@@ -174,15 +166,15 @@ impl Application {
     async fn complete_intent(
         &self,
         caller: &Caller,
-        request: &RequestTransaction,
+        order: &WithdrawalOrder,
         mut intent: Intent,
     ) -> Result<Intent, ApiError> {
         let call = self.bus().read(|state| {
-            calls::complete(state, request.call.as_ref(), intent.asset, &intent.destination)
+            calls::complete(state, order.request.call.as_ref(), intent.asset, &intent.destination)
         })?;
         intent.call = call.map(Box::new);
         let nodes = &self.0.parts.nodes;
-        if request.max_fee.is_none() {
+        if order.max_fee.is_none() {
             intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.user).await;
         }
         check_relayed(&intent)?;
@@ -195,24 +187,21 @@ impl Application {
         Ok(intent)
     }
 
-    /// Decides like `request_transfer`, but records nothing and requests no approvals.
+    /// Decides like `request_transfer`, but records nothing and requests no approvals. For an order that was already
+    /// placed, it returns what was decided then.
     pub async fn preview_transfer(
         &self,
         caller: &Caller,
         request: RequestTransaction,
     ) -> Result<views::TransferPreview, ApiError> {
-        let draft = self.intent(caller, &request)?;
-        let intent = self.complete_intent(caller, &request, draft).await?;
-        let transfer = intent.transfer;
-        let max_fee = intent.max_fee;
-        let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
-        let proposal = ProposalId(self.bus().new_id());
-        let initiator = caller.user;
-        let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
-        let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
-        let now = self.bus().now();
-        let events = self.bus().read(|state| decide(state, command, now));
-        let events = events.map_err(|refusal| naming_transfer(refusal.into(), transfer))?;
+        let order = self.withdrawal_order(caller, request)?;
+        let (max_fee, estimate, events) = match self.original_withdrawal(&order).await? {
+            Some(original) => {
+                let estimate = FeeEstimate::Unknown(reasons::order_already_placed());
+                (original.max_fee, estimate, original.events)
+            }
+            None => self.dry_run(caller, &order).await?,
+        };
         let presenter = self.presenter(caller).await;
         let (fee, fee_unknown_reason) = match estimate {
             FeeEstimate::Planned(fee) => (Some(fee), None),
@@ -240,55 +229,85 @@ impl Application {
         Ok(preview)
     }
 
+    /// Returns the max fee, the estimated fee and the events that a new order would have.
+    async fn dry_run(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+    ) -> Result<(Amount, FeeEstimate, Vec<(Stream, Event)>), ApiError> {
+        let draft = self.intent(order).await?;
+        let intent = self.complete_intent(caller, order, draft).await?;
+        let max_fee = intent.max_fee;
+        let (command, ..) = self.request_command(caller, order, intent);
+        let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
+        let now = self.bus().now();
+        Ok((max_fee, estimate, self.bus().read(|state| decide(state, command, now))?))
+    }
+
+    /// Returns the command that places an order, with its new proposal's ID and expiry.
+    fn request_command(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+        intent: Intent,
+    ) -> (Command, ProposalId, Timestamp) {
+        let expires_at = self.transfer_expiry(&intent, order.request.expires_in_s);
+        let proposal = ProposalId(self.bus().new_id());
+        let initiator = caller.user;
+        let command = if order.is_deferred() {
+            Command::RequestDeferredTransfer { intent, proposal, initiator, expires_at }
+        } else {
+            Command::RequestTransfer { intent, proposal, initiator, expires_at }
+        };
+        (command, proposal, expires_at)
+    }
+
     /// If the policy forbids the transfer, the log records the refusal.
     async fn request_transfer(
         self,
         call: Call<RequestTransaction>,
     ) -> Result<views::TransactionRequested, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
-        let mut intent = self.intent(&caller, &request)?;
-        let transfer = intent.transfer;
-        // A repeated request gets its first response, so the node isn't asked again.
-        let earlier = self.bus().stored_outcome(&idempotency.clone().into_key(&caller)).await;
-        let is_new = earlier.map_err(|error| naming_transfer(error.into(), transfer))?.is_none();
-        if is_new {
-            intent = self.complete_intent(&caller, &request, intent).await?;
+        let order = self.withdrawal_order(&caller, request)?;
+        let result = self.place_order(&caller, idempotency, &order).await;
+        if self.lost_race(result.as_ref().err()).await?
+            && let Some(original) = self.original_withdrawal(&order).await?
+        {
+            return original.into_response();
         }
-        let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
-        let proposal = ProposalId(self.bus().new_id());
-        let initiator = caller.user;
-        let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
-        if is_new {
-            check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
-        }
-        let response = json!({
-            "transaction": transfer, "proposal": proposal, "expires_at": expires_at.to_string(),
-        });
-        let outcome = self.execute(&caller, idempotency, command, response).await;
-        let outcome = outcome.map_err(|failure| naming_transfer(failure, transfer))?;
-        if outcome.has("transfer.refused") {
-            return Err(self.stop_if_corrupt(self.recorded_refusal(&outcome).await)?);
-        }
-        parse_response(outcome)
+        result
     }
 
-    /// Reads the refusal from the log.
-    async fn recorded_refusal(&self, outcome: &Outcome) -> Result<ApiError, ApiError> {
-        let missing = || ApiError::Corrupt("the log lacks a refusal that was recorded".to_owned());
-        let position = outcome.position.and_then(Position::new).ok_or_else(missing)?;
-        let page = self.bus().log().read_from(position, 1).await?;
-        let entry = recorded(page.first().ok_or_else(missing)?);
-        let entry = entry.map_err(|error| ApiError::Corrupt(error.to_string()))?;
-        for logged in entry.events {
-            if let (Stream::Transfer(transfer), Event::Transfer(TransferEvent::Refused(refused))) =
-                logged
-            {
-                self.metrics().command(Some(refused.code.id()));
-                let refusal = Refusal::new(refused.code, refused.reason);
-                return Ok(ApiError::RefusedAndRecorded { refusal, transfer });
-            }
+    async fn place_order(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        order: &WithdrawalOrder,
+    ) -> Result<views::TransactionRequested, ApiError> {
+        // A repeated request gets its first response, so neither the index nor the node is queried.
+        let stored = self.bus().stored_outcome(&idempotency.clone().into_key(caller)).await?;
+        let outcome = if let Some(outcome) = stored {
+            outcome
+        } else if let Some(original) = self.original_withdrawal(order).await? {
+            return original.into_response();
+        } else {
+            let draft = self.intent(order).await?;
+            let intent = self.complete_intent(caller, order, draft).await?;
+            let transfer = intent.transfer;
+            let (command, proposal, expires_at) = self.request_command(caller, order, intent);
+            check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
+            let response = json!({
+                "transaction": transfer, "proposal": proposal, "expires_at": expires_at.to_string(),
+            });
+            self.execute(caller, idempotency, command, response).await?
+        };
+        if outcome.has("transfer.refused")
+            && let Some(failure) = refusal_in(self.entry_at(outcome.position).await?.events)
+        {
+            self.metrics().command(failure.refusal().map(|refusal| refusal.code.id()));
+            return Err(failure);
         }
-        Err(missing())
+        parse_response(outcome)
     }
 
     /// Only before the first attempt.
@@ -324,19 +343,20 @@ impl Application {
         self.respond(&caller, idempotency, command, response).await
     }
 
-    /// Refused before the approval, and if the transfer will never be signed.
-    async fn report_signing(self, call: Call) -> Result<views::Signing, ApiError> {
+    /// Refused if the transfer will never be signed.
+    async fn sign_transfer(self, call: Call<SignTransaction>) -> Result<views::Signing, ApiError> {
         let id: TransferId = call.id()?;
-        let row = self.transfer(&call.caller, id).await?;
+        let Call { caller, request, idempotency, .. } = call;
+        self.transfer(&caller, id).await?;
+        let places = if let Some(psbt) = request.psbt {
+            self.import_psbt(&caller, &idempotency, id, &psbt).await?
+        } else {
+            let command = Command::RequestSigning { transfer: id, user: caller.user };
+            self.execute(&caller, idempotency, command, json!({})).await?;
+            Vec::new()
+        };
+        let row = self.transfer(&caller, id).await?;
         let state = row.text("state").to_owned();
-        if ["pending_screening", "awaiting_approval"].contains(&state.as_str()) {
-            let reason = reasons::signing_before_approval();
-            return Err(Refusal::new(ErrorCode::TransferState, reason).into());
-        }
-        if !["approved", "signing", "signed", "broadcast", "confirmed"].contains(&state.as_str()) {
-            let reason = reasons::signing_in_wrong_state(&state);
-            return Err(Refusal::new(ErrorCode::TransferState, reason).into());
-        }
         let attempt_and_refusals = self.read(move |view| {
             let transaction = [id.to_string()];
             let attempt = view.matching(&ATTEMPTS, "transaction", &transaction)?.pop();
@@ -345,7 +365,7 @@ impl Application {
         let (attempt, mut refusals) = attempt_and_refusals.await?;
         let number = attempt.as_ref().map(|row| row.get("attempt").clone());
         refusals.retain(|refusal| Some(refusal.get("attempt")) == number.as_ref());
-        let presenter = self.presenter_with(&call.caller, !refusals.is_empty()).await;
+        let presenter = self.presenter_with(&caller, !refusals.is_empty()).await;
         for refusal in &mut refusals {
             self.stop_if_corrupt(self.add_fields(&presenter, &REFUSALS, refusal))?;
         }
@@ -356,29 +376,29 @@ impl Application {
             attempt,
             refusals,
             cosigners: self.cosigners(id),
+            places,
         })
     }
 }
 
-/// Adds the transfer's id if the request was refused because that transfer has used its external
-/// ID.
-fn naming_transfer(failure: ApiError, transfer: TransferId) -> ApiError {
-    if let ApiError::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. }) = failure {
-        return ApiError::RefusedAndRecorded { refusal, transfer };
-    }
-    failure
+/// What to add to a transfer. An empty object releases it for signing.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SignTransaction {
+    /// The transaction as cosigners have signed it: a PSBT in base64 (BIP 174).
+    psbt: Option<String>,
 }
 
 /// Who pays the network. The ledger refuses an account that may not.
-fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
-    let RequestTransaction { account, wallet, asset, fee_account, .. } = request;
-    if asset.is_native() || fee_account.is_some() {
-        return fee_account.unwrap_or(*account);
+fn fee_account(state: &State, request: &RequestTransaction, account: AccountId) -> AccountId {
+    let RequestTransaction { wallet_id, asset, fee_account_id, .. } = request;
+    if asset.is_native() || fee_account_id.is_some() {
+        return fee_account_id.unwrap_or(account);
     }
     let governance = state.governance.in_force().ok();
     let gas_station =
         governance.and_then(|governance| governance.policy.gas_station.get(&asset.network()));
-    let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
+    let active_wallet = state.wallets.get(wallet_id).and_then(|wallet| wallet.active().ok());
     let owner = active_wallet.and_then(|active_wallet| {
         let (_, owner) = active_wallet.address_at(AddressPath::OMNIBUS)?;
         owner
@@ -388,7 +408,7 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
         .filter(|_| request.call.is_none())
         .map(|gas_station| gas_station.account)
         .or(owner)
-        .unwrap_or(*account)
+        .unwrap_or(account)
 }
 
 /// Refuses payments that nodes don't relay, because they would wait forever.

@@ -685,15 +685,6 @@ views! {
         #[schema(value_type = String, example = "4620")]
         max_fee: Amount,
     }
-    /// The signatures that were recorded.
-    PsbtImported {
-        /// The transfer's id.
-        transaction: String,
-        /// The number of the attempt that was signed.
-        attempt: u32,
-        /// Whose signatures they are: places in the wallet's descriptor, starting at 1.
-        places: Vec<u32>,
-    }
     /// How far signing is.
     Signing {
         /// What the transfer waits for, if a user may want to know.
@@ -710,6 +701,8 @@ views! {
         refusals: Vec<Row>,
         /// If several users or machines sign for the wallet: who can sign, and who has.
         cosigners: Vec<Cosigning>,
+        /// Whose signatures the request's `psbt` added: places in the wallet's descriptor, starting at 1.
+        places: Vec<u32>,
     }
     /// A party that can sign for a multisig wallet.
     Cosigning {

@@ -147,7 +147,7 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
     // These concern only the guest's own session and passkeys.
     let own = ["end_session", "end_sessions", "step_up", "enroll", "add_passkey"];
     // The last one needs a step-up. The others change nothing.
-    let harmless = ["ask_graphql", "report_signing", "replace_recovery_codes"];
+    let harmless = ["ask_graphql", "replace_recovery_codes"];
     for role in Role::ALL {
         let guest = caller(Credential::Guest, [role]);
         for operation in TABLE.iter() {
@@ -282,9 +282,9 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "read_transfer",
         "read_transfers",
         "read_unconfirmed_deposits",
-        "report_signing",
         "request_transfer",
         "search_custody",
+        "sign_transfer",
     ];
     assert_eq!(reached, BTreeSet::from(expected));
 }

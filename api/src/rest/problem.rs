@@ -44,11 +44,11 @@ pub struct ProblemDocument {
     pub params: Map<String, Value>,
     /// The request's ID, as in the `Request-Id` header and the server's log.
     pub request_id: String,
-    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id_taken`: the
+    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `external_id_conflict`: the
     /// transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
-    /// With the code `id_taken`: the proposal that has used the book transfer's external ID.
+    /// With the code `external_id_conflict`: the proposal that has used the book transfer's external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Date, Priority, WalletId, policy::Label, proposal::Subject,
+    AccountId, Amount, Asset, ClientId, Date, Priority, WalletId, policy::Label, proposal::Subject,
 };
 use utoipa::ToSchema;
 
@@ -16,25 +16,32 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestTransaction {
-    /// The order's number in your system, in 1 to 200 characters. The log keeps it for ever, so it must not name a
-    /// person. An account can use it only once with the same `order_date`.
-    #[schema(value_type = Option<String>, example = "withdrawal-4711")]
-    pub external_id: Option<Label>,
-    /// The day of the order in UTC, at most five days ago. Send it together with `external_id`.
+    /// The order's ID in your system, in 1 to 200 characters. The log keeps it forever, so it must not be personal
+    /// data. It is unique per client: an identical request returns the original transaction, and a different one is
+    /// refused with `external_id_conflict`.
+    #[schema(value_type = String, example = "withdrawal-4711")]
+    pub external_id: Label,
+    /// The day of the order in UTC, at most five days ago. Default: today. Auto-approvers require it.
     #[schema(value_type = Option<String>, example = "2026-12-21")]
     pub order_date: Option<Date>,
-    /// The account that pays.
-    #[schema(value_type = uuid::Uuid)]
-    pub account: AccountId,
+    /// The client that pays, from its account in `asset`. Send this or `account_id`.
+    #[schema(value_type = Option<uuid::Uuid>)]
+    pub client_id: Option<ClientId>,
+    /// The account that pays. Required if the client has several in `asset`, and by auto-approvers.
+    #[schema(value_type = Option<uuid::Uuid>)]
+    pub account_id: Option<AccountId>,
     /// The wallet that pays.
     #[schema(value_type = uuid::Uuid)]
-    pub wallet: WalletId,
+    pub wallet_id: WalletId,
     /// What is paid: a network and a currency on it.
     #[schema(value_type = String, example = "litecoin-regtest/ltc")]
     pub asset: Asset,
-    /// How much is paid, in the asset's smallest unit.
-    #[schema(value_type = String, example = "50000000")]
-    pub amount: Amount,
+    /// How much is paid, in the asset's base unit. Send this or `amount_decimal`. Auto-approvers require this one.
+    #[schema(value_type = Option<String>, example = "50000000")]
+    pub amount: Option<Amount>,
+    /// How much is paid, in whole coins or tokens. More decimal places than the asset has are an error.
+    #[schema(example = "0.5")]
+    pub amount_decimal: Option<String>,
     /// Whether the network's fee comes out of `amount`, for example to pay out a whole balance. Default: the
     /// fee is added to it. On EVM networks, what the network doesn't take of the fee stays in the account.
     #[serde(default)]
@@ -49,15 +56,21 @@ pub struct RequestTransaction {
     /// is lowered to what the account has, and to the policy's limit.
     #[schema(value_type = Option<String>, example = "10000")]
     pub max_fee: Option<Amount>,
+    /// An alternative to `max_fee`, in whole coins.
+    #[schema(example = "0.0001")]
+    pub max_fee_decimal: Option<String>,
     /// How quickly the transfer should confirm: `low`, `medium` (the default) or `high`. It sets the fee rate on
     /// networks with a fee market, always within `max_fee`.
     #[serde(default)]
     #[schema(value_type = String, example = "medium")]
     pub priority: Priority,
-    /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
+    /// The account that pays the network's fee. Default: the account that pays the amount, or for a token, the account that the policy
     /// names under `gas_station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
-    pub fee_account: Option<AccountId>,
+    pub fee_account_id: Option<AccountId>,
+    /// Whether signing starts by itself after the approval. Default: true. If false, it also waits for
+    /// `POST /transactions/{id}/sign`.
+    pub auto_sign: Option<bool>,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
 }

@@ -83,8 +83,8 @@ impl Payer {
         let speakers = desk.institution.approvers.iter().take(2).map(Speaker::new);
         let template = |wallet: &SoakWallet| {
             json!({
-                "account": wallet.custody.account,
-                "wallet": wallet.custody.wallet,
+                "account_id": wallet.custody.account,
+                "wallet_id": wallet.custody.wallet,
                 "asset": Network::native_asset(wallet.custody.network).to_string(),
                 "destination": wallet.destination,
                 "max_fee": wallet.max_fee.to_string(),
@@ -126,6 +126,7 @@ impl Payer {
         number: usize,
     ) -> Result<(), RequestError> {
         let mut body = self.wallets[withdrawal.wallet].clone();
+        body["external_id"] = json!(fresh_key());
         body["amount"] = json!(withdrawal.amount.to_string());
         let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
         withdrawal.transfer = Some(text(&told, "transaction"));

@@ -120,7 +120,8 @@ impl Contracts {
     fn request(&self, owner: &Custody, target: &str, amount: u128, symbol: &str) -> Value {
         let mut names = target.split('.');
         json!({
-            "account": self.account(owner, symbol), "wallet": owner.wallet,
+            "external_id": strongroom_sandbox::journey::fresh_key(),
+            "account_id": self.account(owner, symbol), "wallet_id": owner.wallet,
             "asset": asset(symbol), "amount": amount.to_string(),
             "destination": self.addresses[names.next().unwrap()],
             "call": names.next().map(|function| json!({ "function": function })),
@@ -459,7 +460,7 @@ fn simultaneous_calls_take_turns(contracts: &Contracts) {
 fn an_unwrap_shares_its_block(contracts: &Contracts) {
     let fund = &contracts.fund;
     let mut token_payment = contracts.request(fund, "payee", ETHER / 5, "weth");
-    token_payment["fee_account"] = json!(fund.account);
+    token_payment["fee_account_id"] = json!(fund.account);
     let transfers = [
         contracts.desk.start_transfer(&contracts.request(fund, "weth.withdraw", ETHER / 2, "weth")),
         contracts.desk.start_transfer(&contracts.request(fund, "payee", ETHER / 3, "eth")),

@@ -118,7 +118,7 @@ impl<'a> Attacker<'a> {
     fn withdrawal(&self, external_id: &str, amount: u128) -> Value {
         let own_funds = &self.exchange.ether;
         json!({
-            "external_id": external_id, "order_date": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
+            "external_id": external_id, "order_date": self.today, "account_id": own_funds.account, "wallet_id": own_funds.wallet,
             "asset": NETWORK.native_asset(), "amount": amount.to_string(), "destination": self.address,
         })
     }
@@ -189,7 +189,7 @@ impl<'a> Attacker<'a> {
         self.store("first", first.clone());
         self.strongroom.settle(NETWORK, &self.request(&first));
         let repeated = self.refusal(&self.withdrawal("first", SMALL));
-        assert!(repeated.starts_with("id_taken"), "{repeated}");
+        assert!(repeated.starts_with("external_id_conflict"), "{repeated}");
         let second = self.withdrawal("second", LARGE);
         self.store("second", second.clone());
         let refusal = self.refusal(&second);
@@ -200,8 +200,8 @@ impl<'a> Attacker<'a> {
         let other = self.strongroom.desk.custody(NETWORK);
         self.strongroom.deposit(&other, amounts(NETWORK).0);
         let mut withdrawal = self.withdrawal("elsewhere", SMALL);
-        withdrawal["wallet"] = json!(other.wallet);
-        withdrawal["account"] = json!(other.account);
+        withdrawal["wallet_id"] = json!(other.wallet);
+        withdrawal["account_id"] = json!(other.account);
         let refusal = self.refusal(&withdrawal);
         assert!(refusal.starts_with("policy"), "{refusal}");
     }

@@ -222,8 +222,8 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
 
     // Two requests at the same moment.
     let desk = &strongroom.desk;
-    let request = desk.request(&custody.withdrawal(&right, PAID));
-    let ask = || desk.initiator().post("/transactions", &request);
+    let withdrawal = custody.withdrawal(&right, PAID);
+    let ask = || desk.initiator().post("/transactions", &desk.request(&withdrawal));
     let mut responses = std::thread::scope(|scope| {
         let both = [scope.spawn(ask), scope.spawn(ask)];
         both.map(|response| response.join().unwrap())

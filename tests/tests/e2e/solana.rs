@@ -152,7 +152,7 @@ fn pay_despite_memos(networks: Networks) {
         assert_eq!(desk.initiator().post(path, &request).refused(), "destination_rejects");
     }
     demand(false);
-    let mut cheap = request.clone();
+    let mut cheap = desk.request_token(&payment, token);
     cheap["max_fee"] = json!("5000");
     assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max_fee");
 

@@ -266,7 +266,7 @@ fn an_initiator_cannot_approve_their_own_request(
     assert!(refusal.contains("maker_checker"), "{refusal}");
     let transfer = text(&response, "transaction");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));
-    assert!((400..500).contains(&early.status), "signing before the quorum: {early:?}");
+    assert_eq!(early.body["state"], "awaiting_approval", "signing before the quorum: {early:?}");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
     [refusal, early.body.to_string()]
 }

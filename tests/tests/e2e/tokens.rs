@@ -231,7 +231,7 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     // Another client's account doesn't pay, and the client's own has too little.
     let stranger = desk.custody(network);
     let mut request = desk.request_token(&held.payment(), held.token);
-    request["fee_account"] = json!(stranger.account);
+    request["fee_account_id"] = json!(stranger.account);
     let refused = desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "fee_account");
     let coins = desk.in_token(&stranger, held.token);

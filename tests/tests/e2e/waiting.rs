@@ -111,3 +111,37 @@ fn a_surplus_is_credited_and_a_shortfall_is_recorded() {
     officer.post(&path, &json!({ "reason": "a test of the alert" })).ok();
     strongroom.audit_and_stop();
 }
+
+#[test]
+fn without_auto_sign_a_withdrawal_needs_both_its_quorum_and_a_release() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let network = Network::LITECOIN_REGTEST;
+    let payment = strongroom.prepare_withdrawal(network, 2);
+    let desk = &strongroom.desk;
+    let request = || {
+        let mut body = desk.request(&payment);
+        body["auto_sign"] = json!(false);
+        let response = desk.initiator().post("/transactions", &body).ok();
+        (text(&response, "transaction"), text(&response, "proposal"))
+    };
+    let release = |transfer: &str| {
+        desk.initiator().post(&format!("/transactions/{transfer}/sign"), &json!({})).ok()
+    };
+    let (unapproved, proposal) = request();
+    release(&unapproved);
+    let (unreleased, other_proposal) = request();
+    desk.approve(&other_proposal);
+    desk.waits_for(&unreleased, "transfer_signing_deferred");
+    // An ordinary withdrawal shows that the saga is running.
+    strongroom.withdraw(&payment);
+    for (transfer, state) in [(&unapproved, "awaiting_approval"), (&unreleased, "approved")] {
+        let story = desk.wait_for(transfer, &[state]);
+        assert_eq!(story["attempts"], json!([]), "{story}");
+    }
+    release(&unreleased);
+    strongroom.settle(network, &unreleased);
+    desk.approve(&proposal);
+    strongroom.settle(network, &unapproved);
+    assert_eq!(release(&unreleased)["state"], "confirmed");
+    strongroom.audit_and_stop();
+}

@@ -14,10 +14,10 @@ const ID: &str = "00000000-0000-7000-8000-00000000ffff";
 fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
     let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let pay = format!(
-        "requestTransfer(idempotencyKey: \"k\", account: {}, wallet: {}, asset: {}, amount: {}, \
-         destination: {}, maxFee: {}) {{ transaction }}",
-        pay["account"],
-        pay["wallet"],
+        "requestTransfer(idempotencyKey: \"k\", externalId: \"w-1\", accountId: {}, walletId: {}, \
+         asset: {}, amount: {}, destination: {}, maxFee: {}) {{ transaction }}",
+        pay["account_id"],
+        pay["wallet_id"],
         pay["asset"],
         pay["amount"],
         pay["destination"],

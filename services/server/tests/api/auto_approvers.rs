@@ -266,7 +266,7 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     for (field, ordered, vote) in [
         ("max_fee", Value::Null, "approve"),
         ("amount", json!("1000"), "reject"),
-        ("account", json!(proxied.other_account), "reject"),
+        ("account_id", json!(proxied.other_account), "reject"),
         ("destination", json!(proxied.home.stranger), "reject"),
     ] {
         let withdrawal = proxied.withdrawal(field, 1_000_000);
@@ -286,14 +286,12 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     let withdrawal = proxied.withdrawal(&external_id, 1_000_000);
     proxied.show(&path, &withdrawal);
     expected.push((proxied.request(&withdrawal).await, "approve"));
-    // The log refuses the same order again, so the server claims that it is of another day.
-    assert!(proxied.post("/transactions", &withdrawal).await["proposal"].is_null());
+    // Once the log has pruned an order, the server could repeat it with another date.
     let yesterday =
         Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
-    expected.push((
-        proxied.request(&with(&withdrawal, "/order_date", json!(yesterday))).await,
-        "reject",
-    ));
+    let redated = proxied.withdrawal("redated", 1_000_000);
+    proxied.show("/orders/redated", &with(&redated, "/order_date", json!(yesterday)));
+    expected.push((proxied.request(&redated).await, "reject"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
     for (number, (proposal, vote)) in expected.iter().enumerate() {
@@ -390,8 +388,8 @@ async fn a_signature_for_a_false_entry_is_worthless() {
 async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
     let proxied = ProxiedServer::open().await;
     let home = &proxied.home;
-    let without_external_id = payment(home.account, home.wallet, 1_000_000, &home.allowed);
-    let mut proposals = vec![proxied.request(&without_external_id).await];
+    let unordered = payment(home.account, home.wallet, 1_000_000, &home.allowed);
+    let mut proposals = vec![proxied.request(&unordered).await];
     let order = |external_id: &str| proxied.withdrawal(external_id, 1_000_000);
     let responses = [
         ("missing", StatusCode::NOT_FOUND, String::new()),

@@ -10,9 +10,9 @@ const PATH: &str = "/approvals/bulk";
 
 /// Lets Ian request three payments, and returns their proposals.
 async fn request_payments(home: &ServerHome, server: &Running) -> Vec<String> {
-    let body = payment(home.account, home.wallet, 5_000, &home.allowed);
     let mut proposals = Vec::new();
     for key in ["first", "second", "third"] {
+        let body = payment(home.account, home.wallet, 5_000, &home.allowed);
         let response = server.post(&home.token("ian"), "/transactions", key, &body).await;
         proposals.push(response.text("proposal"));
     }

@@ -31,10 +31,11 @@ async fn reads_and_mutations_are_those_of_rest() {
     let pay = |to| {
         let request = payment(home.account, home.wallet, 5000, to);
         format!(
-            "mutation {{ requestTransfer(idempotencyKey: \"{to}\", account: {}, wallet: {}, \
-             asset: {}, amount: {}, destination: {}, maxFee: {}) {{ transaction proposal }} }}",
-            request["account"],
-            request["wallet"],
+            "mutation {{ requestTransfer(idempotencyKey: \"{to}\", externalId: \"{to}\", \
+             accountId: {}, walletId: {}, asset: {}, amount: {}, destination: {}, maxFee: {}) \
+             {{ transaction proposal }} }}",
+            request["account_id"],
+            request["wallet_id"],
             request["asset"],
             request["amount"],
             request["destination"],

@@ -49,27 +49,104 @@ async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
     }
 }
 
-/// The first withdrawal leaves too little for a second one, but the refusal must not say that.
+/// Returns `body` with one field added or replaced.
+fn with(body: &Value, field: &str, value: Value) -> Value {
+    let mut changed = body.clone();
+    changed[field] = value;
+    changed
+}
+
+/// The first withdrawal leaves too little for a second one, but no response must say that.
 #[tokio::test]
-async fn a_used_external_id_names_its_transfer() {
+async fn a_repeated_order_returns_the_original_and_a_changed_one_conflicts() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let body = withdrawal(&home);
-    let first = server.post(&ian, "/transactions", "first", &body).await;
+    let body = with(&withdrawal(&home), "order_date", json!(today().minus(1)));
+    let send = async |key: &str, body: &Value| server.post(&ian, "/transactions", key, body).await;
+    let (first, second, third) = tokio::join!(send("1", &body), send("2", &body), send("3", &body));
     assert_eq!(first.status, 202, "{first:?}");
-    // The second round gets the stored refusal.
-    for path in ["/transactions", "/transactions", "/transactions/preview"] {
-        let second = server.post(&ian, path, "second", &body).await;
-        second.is_problem(422, "refused/id_taken");
-        assert_eq!(second.body["transaction"], first.body["transaction"]);
+    assert_eq!((&second.body, &third.body), (&first.body, &first.body));
+    // After midnight, the default order date is another one.
+    let later = with(&body, "order_date", Value::Null);
+    assert_eq!(send("4", &later).await.body, first.body);
+    assert_eq!(server.post(&ian, "/transactions/preview", "-", &later).await.status, 200);
+    for (field, value) in [
+        ("amount", json!("5000")),
+        ("destination", json!(home.stranger)),
+        ("max_fee", json!("9999")),
+        ("priority", json!("high")),
+        ("auto_sign", json!(false)),
+    ] {
+        let conflict = send(field, &with(&later, field, value)).await;
+        conflict.is_problem(422, "refused/external_id_conflict");
+        assert_eq!(conflict.body["transaction"], first.body["transaction"], "{field}");
     }
-    assert_eq!(server.post(&ian, "/transactions", "first", &body).await, first);
-    for field in ["external_id", "order_date"] {
-        let mut half = body.clone();
-        half[field] = Value::Null;
-        server.post(&ian, "/transactions", field, &half).await.is_problem(400, "malformed");
+    let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
+    assert_eq!(account.body["account"]["locked"], "50010000");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_external_id_outlives_its_transfer_in_the_state() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = with(&withdrawal(&home), "order_date", Value::Null);
+    let first = server.post(&ian, "/transactions", "first", &body).await;
+    let cancel = format!("/transactions/{}/cancel", first.text("transaction"));
+    assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
+    server.stop().await;
+    home.skip_eight_days();
+    let server = home.serve().await;
+    assert_eq!(server.post(&ian, "/transactions", "second", &body).await.body, first.body);
+    let changed = with(&body, "amount", json!("5000"));
+    let conflict = server.post(&ian, "/transactions", "third", &changed).await;
+    conflict.is_problem(422, "refused/external_id_conflict");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_repeated_order_gets_the_policys_refusal_again() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = with(&withdrawal(&home), "destination", json!(home.stranger));
+    let first = server.post(&ian, "/transactions", "first", &body).await;
+    let second = server.post(&ian, "/transactions", "second", &body).await;
+    second.is_problem(422, "refused/destination_allowlist");
+    assert_eq!(second.body["transaction"], first.body["transaction"]);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_order_can_name_a_client_and_a_decimal_amount() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let account_path = format!("/accounts/{}", home.account);
+    let client = server.get(&ian, &account_path).await.body["account"]["client"].clone();
+    let body = json!({
+        "external_id": "w-1", "client_id": client, "wallet_id": home.wallet, "max_fee_decimal": "0.0001",
+        "asset": "litecoin-regtest/ltc", "amount_decimal": "0.25", "destination": home.allowed,
+    });
+    let send = async |key: &str, body: &Value| server.post(&ian, "/transactions", key, body).await;
+    for (field, value) in [
+        ("amount_decimal", json!("0.000000001")),
+        ("amount", json!("25000000")),
+        ("client_id", Value::Null),
+        ("external_id", Value::Null),
+    ] {
+        send(field, &with(&body, field, value)).await.is_problem(400, "malformed");
     }
+    let first = send("first", &body).await;
+    assert_eq!(first.status, 202, "{first:?}");
+    assert_eq!(server.get(&ian, &account_path).await.body["account"]["locked"], "25010000");
+    let another = json!({ "asset": "litecoin-regtest/ltc", "client": client });
+    assert!(server.post(&ian, "/accounts", "a", &another).await.status < 300);
+    let ambiguous = send("second", &with(&body, "external_id", json!("w-2"))).await;
+    assert_eq!(ambiguous.body["reason"]["code"], "client_has_several_accounts_in_asset");
+    assert_eq!(send("third", &body).await.body, first.body);
     server.stop().await;
 }
 
@@ -132,8 +209,12 @@ async fn a_book_transfer_takes_effect_once() {
     assert_eq!(open.body["data"][0]["proposal"], first.body["proposal"]);
     reach_quorum(&home, &server, &first.text("proposal")).await;
     let second = server.post(&ian, "/proposals", "second", &body).await;
-    second.is_problem(422, "refused/id_taken");
-    assert_eq!(second.body["proposal"], first.body["proposal"]);
+    assert_eq!(second.body, first.body);
+    let mut changed = book_transfer(&json!({ &seller: "1" }), &json!({ &buyer: "1" }));
+    changed["subject"]["book_transfer"]["order_date"] = json!(today().minus(1));
+    let conflict = server.post(&ian, "/proposals", "third", &changed).await;
+    conflict.is_problem(422, "refused/external_id_conflict");
+    assert_eq!(conflict.body["proposal"], first.body["proposal"]);
     assert_eq!(server.post(&ian, "/proposals", "first", &body).await, first);
     let account = server.get(&ian, &format!("/accounts/{buyer}")).await;
     assert_eq!(account.body["account"]["total"], "60000000");

@@ -20,13 +20,13 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
     let server = home.serve().await;
     let cyd = home.token("cyd");
     let ian = home.token("ian");
-    let body = payment(home.account, home.wallet, 5000, &home.allowed);
+    let body = || payment(home.account, home.wallet, 5000, &home.allowed);
     // Cyd can't vote on her own.
     for number in 0..100 {
-        let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body).await;
+        let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body()).await;
         assert!(!own.text("proposal").is_empty());
     }
-    let proposal = server.post(&ian, "/transactions", "asked", &body).await.text("proposal");
+    let proposal = server.post(&ian, "/transactions", "asked", &body()).await.text("proposal");
     let page = server.raw("/approvals", Some(&cyd)).await.text();
     let (mine, _) = page.split_once("Waiting for others").unwrap();
     assert!(mine.contains(&format!("/approvals/{proposal}")), "{page}");

@@ -62,8 +62,9 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     let account =
         post("/accounts", "3", json!({ "asset": USDC, "client": gas.text("client") })).await;
     let withdrawal = json!({
-        "account": account.text("account"), "fee_account": gas.text("account"),
-        "wallet": wallet.text("wallet"), "asset": USDC, "amount": "6520000",
+        "external_id": "w-1",
+        "account_id": account.text("account"), "fee_account_id": gas.text("account"),
+        "wallet_id": wallet.text("wallet"), "asset": USDC, "amount": "6520000",
         "destination": RECIPIENT, "max_fee": "10000",
     });
     let denied = post("/transactions", "4", withdrawal).await;

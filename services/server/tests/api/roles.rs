@@ -196,8 +196,7 @@ fn every_field_is_described() {
 
 /// Requests that change nothing in the log, or can be repeated without harm.
 fn needs_no_key(path: &str) -> bool {
-    let parts =
-        ["/sign", "/preview", "/resend", "/sign-in/", "/enrollment", "/session/", "/passkeys"];
+    let parts = ["/preview", "/resend", "/sign-in/", "/enrollment", "/session/", "/passkeys"];
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")

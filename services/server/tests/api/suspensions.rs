@@ -125,6 +125,7 @@ async fn approvers_remove_an_officer_who_has_suspended_everyone_else() {
     approve(&home, &server, &["bob", "cyd"], proposal["proposal"].as_str().unwrap()).await;
     issue_token(&home, "new", "ian", "initiator");
     assert_eq!(user_command(&home, &server, "new", &["suspensions"]), json!([]));
+    let withdrawal = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     assert_eq!(
         server.post(&home.token("new"), "/transactions", "d", &withdrawal).await.status,
         202

@@ -15,7 +15,8 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     let id = response.text("transaction");
     let proposal = response.text("proposal");
     let sign = format!("/transactions/{id}/sign");
-    server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer_state");
+    let early = server.post(&ian, &sign, "early", &json!({})).await;
+    assert_eq!(early.body["state"], "awaiting_approval", "{early:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     // The amount, and the most that the fee may be.
     assert_eq!(account.body["account"]["locked"], "1010000");

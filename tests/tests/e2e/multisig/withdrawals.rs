@@ -157,11 +157,11 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let brought = json!({ "psbt": STANDARD.encode(fs::read(&back).unwrap()) });
     let once = "k".repeat(255);
     let again = strongroom.desk.initiator();
-    let bring = || again.post_as(&format!("{path}/psbt"), &brought, &once).ok();
+    let bring = || again.post_as(&format!("{path}/sign"), &brought, &once).ok();
     let imported = bring();
     assert_eq!(imported["places"].as_array().map(Vec::len), Some(1), "{imported}");
     strongroom.settle(NETWORK, &transfer);
-    assert_eq!(bring(), imported);
+    assert_eq!(bring()["places"], imported["places"]);
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     // The signatures of one payment can't be used for another.
     let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));

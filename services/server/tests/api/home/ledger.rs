@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, generator};
 use strongroom_domain::{
-    AccountId, KeyId, Network, WalletId,
+    AccountId, KeyId, Network, Timestamp, WalletId,
     deposit::{BlockRef, DepositSeen},
     key::Protocol,
     wallet::Tier,
@@ -26,11 +26,20 @@ pub(crate) struct Stock {
 
 /// Opens a bus on the log of a data directory that no server has open.
 pub(crate) fn with_bus<T: Send>(data: &Path, work: impl AsyncFnOnce(&Bus) -> T + Send) -> T {
+    with_bus_at(data, clock, work)
+}
+
+/// Like [`with_bus`], with the clock that dates new entries.
+pub(crate) fn with_bus_at<T: Send>(
+    data: &Path,
+    now: fn() -> Timestamp,
+    work: impl AsyncFnOnce(&Bus) -> T + Send,
+) -> T {
     let run = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.unwrap().block_on(async move {
             let log = SqliteLog::open(data.join("log.db")).unwrap();
-            work(&Bus::open(Arc::new(log), clock).await.unwrap()).await
+            work(&Bus::open(Arc::new(log), now).await.unwrap()).await
         })
     };
     // The calling thread may already have a runtime.

@@ -222,7 +222,8 @@ pub(crate) fn payment(
     destination: &Address,
 ) -> Value {
     json!({
-        "account": account, "wallet": wallet, "asset": "litecoin-regtest/ltc",
+        "external_id": uuid::Uuid::now_v7().to_string(),
+        "account_id": account, "wallet_id": wallet, "asset": "litecoin-regtest/ltc",
         "amount": amount.to_string(), "destination": destination, "max_fee": "10000",
     })
 }

@@ -65,6 +65,16 @@ impl ServerHome {
         ledger::with_bus(&self.path("data"), work)
     }
 
+    /// Appends entries that are dated eight days from now, so that the state prunes all that has ended. A server's log
+    /// clock never runs behind the last entry.
+    pub(crate) fn skip_eight_days(&self) {
+        let later = || Timestamp::from(SystemTime::now()).plus_seconds(8 * 86_400);
+        ledger::with_bus_at(&self.path("data"), later, async |bus| {
+            bus.change_policy(|_| ()).await;
+            assert!(bus.read(|state| state.transfers.is_empty()));
+        });
+    }
+
     /// Lets a quorum give Ian this role instead of his own, and returns a token for it.
     pub(crate) fn token_as(&self, role: Role) -> String {
         let ian = user("ian");

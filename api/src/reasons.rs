@@ -31,6 +31,11 @@ define_reasons! {
         next "Determine which log is authentic (docs/operate/recovery.md)";
     token_not_admissible(asset: Asset) = "the token {asset} can't be admitted";
 
+    // Wallets.
+    wallet_not_yet_active(wallet: WalletId) =
+        "wallet {wallet} is not active yet, because its key is pending approval or being generated",
+        next "Have its approval request approved, and wait until its `state` is `active`";
+
     // Transfers and invoices.
     amount_differs_from_invoice(invoiced: AssetAmount, requested: AssetAmount) =
         "the invoice is for {invoiced}, but the withdrawal is for {requested}",

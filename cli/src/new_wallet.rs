@@ -8,17 +8,13 @@ use clap::Args;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    AccountId, Address, Asset, KeyId, Network, ProposalId, SignerId, WalletId,
+    AccountId, Address, Asset, Network, ProposalId, SignerId, WalletId,
     call::{Call, Function},
-    key::Protocol,
     policy::{Policy, decimal_places, parse_amount},
 };
 use strongroom_secrets::{IfExists, write_durably};
 
 use crate::{AccountKindOption, CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
-
-/// The number of signers that hold a key, unless the caller names them. With a fourth as witness, any one can be away.
-const DEFAULT_PARTICIPANTS: usize = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,21 +22,21 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct WalletNew {
     /// The wallet's network, which the policy must have.
     network: Network,
-    /// How many of the signers must sign together.
-    #[arg(long, default_value_t = 2)]
-    threshold: u16,
-    /// The id of a signer that holds a share. Can be repeated. Default: the first three by their names.
+    /// How many of the signers must sign together. Default: a majority.
+    #[arg(long)]
+    threshold: Option<u16>,
+    /// The id of a signer that holds a share. Can be repeated. Default: the server chooses connected signers.
     #[arg(long = "signer")]
     signers: Vec<SignerId>,
     #[command(flatten)]
     kind: AccountKindOption,
 }
 
-/// The key that `wallet new` has proposed. A file beside the configuration has it until the wallet has an address, so
+/// The wallet that `wallet new` has proposed. A file beside the configuration has it until the wallet has an address, so
 /// that the next run continues with it.
 #[derive(Serialize, Deserialize)]
-struct ProposedKey {
-    key: KeyId,
+struct ProposedWallet {
+    wallet: WalletId,
     proposal: ProposalId,
 }
 
@@ -56,19 +52,17 @@ impl WalletNew {
         // An interruption before the file is written leaves a proposal that no approver is told to
         // approve.
         if !file.exists() {
-            let proposed = self.propose_key(&server).await?;
+            let participants = Some(&self.signers).filter(|signers| !signers.is_empty());
+            let request = json!({
+                "network": network, "threshold": self.threshold, "participants": participants,
+            });
+            let proposed: ProposedWallet = field(&server.post("/wallets", &request).await?, "")?;
             write_durably(&file, &serde_json::to_vec(&proposed)?, IfExists::Keep)?;
         }
-        let proposed: ProposedKey = read_json(&file)?;
-        stdout.text(&ask_to_approve(proposed.proposal))?;
-        let key = proposed.wait_until_active(&server, &file).await?;
-        // After an interruption, the key has its wallet already. At worst an empty account is left over.
-        let wallet: WalletId = if let Ok(wallet) = field(&key, "/wallets/0") {
-            wallet
-        } else {
-            let request = json!({ "network": network, "key": proposed.key });
-            field(&server.post("/wallets", &request).await?, "/wallet")?
-        };
+        let ProposedWallet { wallet, proposal } = read_json(&file)?;
+        stdout.text(&ask_to_approve(proposal))?;
+        wait_until_active(&server, wallet, &file).await?;
+        // After an interruption, at worst an empty account is left over.
         let request = json!({ "asset": network.native_asset(), "kind": self.kind.get() });
         let account: AccountId = field(&server.post("/accounts", &request).await?, "/account")?;
         let request = json!({ "account": account });
@@ -77,63 +71,19 @@ impl WalletNew {
         stdout.json(&json!({ "wallet": wallet, "account": account, "address": address }))?;
         forget(&file)
     }
-
-    async fn propose_key(&self, server: &ServerClient) -> Result<ProposedKey> {
-        let network = self.network;
-        ensure!(!network.has_own_node(), "a wallet on {network} needs the steps in its guide");
-        // Otherwise users would approve a key for which no wallet can be created.
-        let policy = server.get("/policy").await?;
-        if policy.pointer(&format!("/policy/confirmations/{network}")).is_none() {
-            bail!("the policy has no confirmations for {network}: propose one that has");
-        }
-        let protocol = Protocol::default_mpc(network.signs());
-        let participants = if self.signers.is_empty() {
-            default_participants(server).await?
-        } else {
-            self.signers.clone()
-        };
-        let request = json!({ "protocol": protocol, "threshold": self.threshold, "participants": participants });
-        field(&server.post("/keys", &request).await?, "")
-    }
 }
 
-async fn default_participants(server: &ServerClient) -> Result<Vec<SignerId>> {
-    let mut signers: Vec<Value> = field(&server.get("/signers").await?, "/data")?;
-    signers.retain(|signer| {
-        let is_set = |name: &str| signer.get(name).and_then(Value::as_bool).unwrap_or_default();
-        let is_quarantined = signer.get("quarantined_by").is_some_and(Value::is_string);
-        !is_set("offline") && !is_set("retired") && !is_quarantined
-    });
-    signers.sort_by_key(|signer| signer.get("label").map(Value::to_string));
-    let participants = signers.get(..DEFAULT_PARTICIPANTS);
-    let participants =
-        participants.context("there are fewer than three signers: name them with --signer")?;
-    participants.iter().map(|signer| field(signer, "/signer")).collect()
-}
-
-impl ProposedKey {
-    /// Returns the key as the server describes it. If it will never be active, the next run proposes another.
-    async fn wait_until_active(&self, server: &ServerClient, file: &Path) -> Result<Value> {
-        loop {
-            let key = server.get(&format!("/keys/{}", self.key)).await?;
-            let proposal = server.get(&format!("/approvals/{}", self.proposal)).await?;
-            let key_state: String = field(&key, "/state")?;
-            let proposal_state: String = field(&proposal, "/proposal/state")?;
-            match (key_state.as_str(), proposal_state.as_str()) {
-                ("active", _) => return Ok(key),
-                (
-                    "awaiting_approval" | "generating" | "unproven",
-                    "open" | "approved" | "fulfilled",
-                ) => {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-                _ => {
-                    forget(file)?;
-                    bail!(
-                        "the key is {key_state:?}, and its proposal {proposal_state:?}: the same \
-                         command proposes a new one"
-                    );
-                }
+/// If the wallet will never be active, the next run proposes another.
+async fn wait_until_active(server: &ServerClient, wallet: WalletId, file: &Path) -> Result<()> {
+    loop {
+        let response = server.get(&format!("/wallets/{wallet}")).await?;
+        let state: String = field(&response, "/wallet/state")?;
+        match state.as_str() {
+            "active" => return Ok(()),
+            "pending_approval" | "generating" => tokio::time::sleep(POLL_INTERVAL).await,
+            _ => {
+                forget(file)?;
+                bail!("wallet {wallet} is {state:?}: the same command proposes a new one");
             }
         }
     }

@@ -22,7 +22,7 @@ use strongroom_domain::{
     ErrorCode, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
     policy::Policy,
 };
-use strongroom_projections::{CLIENTS, Row, WALLETS};
+use strongroom_projections::{CLIENTS, Filter, Row, WALLETS};
 use strongroom_service::clock;
 
 use crate::{
@@ -103,7 +103,9 @@ impl FromRequestParts<Shared> for PageContext {
         // Freezing must work without the projections, too. Then the dialog takes ids.
         if context.is_officer() && context.behind.is_none() {
             context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
-            context.freezable_wallets = context.named(&WALLETS).await.unwrap_or_default();
+            let active = Filter::equals("state", "active");
+            context.freezable_wallets =
+                context.named_where(&WALLETS, active).await.unwrap_or_default();
         }
         Ok(context)
     }

@@ -290,7 +290,8 @@ async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, A
     let mut wallets = Vec::new();
     for network in context.networks() {
         if network.holds(asset) {
-            let filter = Filter::equals("network", network);
+            let mut filter = Filter::equals("network", network);
+            filter.cells.push(("state", "active".into()));
             wallets.extend(context.newest(&WALLETS, filter, MAX_OPTIONS).await?);
         }
     }

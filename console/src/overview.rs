@@ -149,7 +149,7 @@ const FIRST_STEPS: [[&str; 4]; 3] = [
         "Create a wallet",
         "Signers make its key together, after a quorum has approved it.",
         "/wallets/new",
-        "request_key",
+        "create_wallet",
     ],
     ["Add a client", "The client gets an address for deposits.", "/clients/new", "open_account"],
     [

@@ -126,12 +126,18 @@ fn runs_low(context: &PageContext, row: &Row) -> Result<bool, ApiError> {
                 .is_some_and(|max_balance| *held < max_balance.low)
         })
     });
-    Ok(is_low && row.get("successor").is_null())
+    Ok(is_low && row.text("state") == "active" && row.get("successor").is_null())
 }
 
 fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.read("wallet")?)];
-    Ok(if !context.freezes(&scopes).is_empty() {
+    Ok(if row.text("state") == "pending_approval" {
+        state_as(Tone::Waits, "Pending approval")
+    } else if row.text("state") == "generating" {
+        state_as(Tone::Waits, "Generating key")
+    } else if row.text("state") == "failed" {
+        state_as(Tone::Ended, "Failed")
+    } else if !context.freezes(&scopes).is_empty() {
         state_as(Tone::Stopped, "Frozen")
     } else if !row.get("successor").is_null() {
         state_as(Tone::Ended, "Replaced")
@@ -200,7 +206,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
 }
 
 /// `2 of 3 signers`, for a row of `KEYS`.
-pub(super) fn key_participants(key: &Row) -> String {
+fn key_participants(key: &Row) -> String {
     let participants = key.texts("participants").len();
     format!("{} of {participants} signers", key.get("threshold"))
 }

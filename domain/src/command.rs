@@ -31,7 +31,7 @@ use crate::{
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer, subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
-    wallet::{AddressDerived, OutPoint, Tier, Utxo},
+    wallet::{AddressDerived, OutPoint, PlannedWallet, Tier, Utxo},
 };
 use serde::{Deserialize, Serialize};
 
@@ -111,8 +111,8 @@ pub enum Command {
     /// Records the proof of possession of one cosigner of a multisig key. The caller has verified
     /// the signature.
     ProveCosigner { key: KeyId, proven: CosignerProven },
-    /// Records a key's proof of possession, which shows that it can sign. The caller has verified
-    /// the signatures.
+    /// Records a key's proof of possession, which shows that it can sign, and creates the wallet
+    /// that was requested with the key, if any. The caller has verified the signatures.
     ProveKey { key: KeyId, proven: Proven },
     /// Ends a ceremony that failed to produce a key.
     FailCeremony { key: KeyId, reason: Reason },
@@ -170,7 +170,16 @@ pub enum Command {
     },
     /// Records that a regulator or an auditor requested the name of an account's client.
     RequestName { account: AccountId, requested: NameRequested },
-    /// Creates a wallet on one network.
+    /// Opens one proposal for a new key and its wallet. The key's [proof](Self::ProveKey) creates
+    /// the wallet.
+    RequestWallet {
+        proposal: ProposalId,
+        plan: CeremonyPlan,
+        wallet: PlannedWallet,
+        initiator: UserId,
+        expires_at: Timestamp,
+    },
+    /// Creates a wallet on one network, with an existing key.
     CreateWallet {
         wallet: WalletId,
         network: Network,

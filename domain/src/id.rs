@@ -106,6 +106,13 @@ impl KeyId {
 }
 
 impl WalletId {
+    /// Derives the ID of the wallet that is requested together with `key`. Key IDs are never
+    /// reused, so no other wallet can take this ID, even after a failed ceremony.
+    #[must_use]
+    pub fn planned(key: KeyId) -> Self {
+        Self(derived("strongroom/wallet/v1", &[&key.to_string()]))
+    }
+
     /// Derives the ID of this wallet's sibling on `network`. It is known in advance, so that policy
     /// rules can name the sibling before it exists.
     #[must_use]

@@ -130,7 +130,9 @@ pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
     counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
 };
-pub use decision::{SubsidyHeadroom, can_subsidize};
+pub use decision::{
+    SubsidyHeadroom, can_subsidize, default_participants, has_one_address, majority,
+};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,

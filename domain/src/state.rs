@@ -21,7 +21,7 @@ use crate::{
     deposit::{BalanceIndex, Deposit, DepositEvent, DepositSeen},
     freeze::Freezes,
     governance::{Governance, GovernanceEvent},
-    key::Key,
+    key::{Key, KeyEvent},
     labels::Labels,
     lists::SanctionsLists,
     order::RecentOrders,
@@ -38,7 +38,7 @@ use crate::{
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
-    wallet::{ActiveWallet, Tier, Wallet, WalletEvent},
+    wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +89,8 @@ pub struct State {
     pub item_accounts: BTreeSet<(ClientId, AccountId)>,
     /// The wallets, with their addresses and on-chain funds.
     pub wallets: BTreeMap<WalletId, Wallet>,
+    /// The wallets that were requested together with a key that is not yet proven, by that key.
+    pub planned_wallets: BTreeMap<KeyId, PlannedWallet>,
     /// All transfers, including closed ones for a week.
     #[serde(deserialize_with = "packed")]
     pub transfers: BTreeMap<TransferId, Transfer>,
@@ -321,6 +323,12 @@ impl State {
             (Stream::Transfer(id), Event::Transfer(event)) => self.apply_transfer(id, event, time),
             (Stream::Deposit(id), Event::Deposit(event)) => self.apply_deposit(id, event, time),
             (Stream::Key(id), Event::Key(event)) => {
+                if let KeyEvent::Assigned(_)
+                | KeyEvent::WalletAbandoned(_)
+                | KeyEvent::CeremonyFailed(_) = event
+                {
+                    self.planned_wallets.remove(&id);
+                }
                 self.keys.entry(id).or_default().evolve(event, time)
             }
             (Stream::Screening(id), Event::Screening(event)) => {
@@ -507,6 +515,12 @@ impl State {
     ) -> Result<(), Corrupt> {
         if let ProposalEvent::Fulfilled(_) = event {
             self.count_book_transfer(id, time);
+        }
+        if let ProposalEvent::Opened(opened) = event
+            && let Subject::KeyCeremony(ceremony) = &opened.subject
+            && let Some(wallet) = &ceremony.wallet
+        {
+            self.planned_wallets.insert(ceremony.plan.key, wallet.clone());
         }
         let proposal = self.proposals.entry(id).or_default();
         let initiator = proposal.votes().map(|votes| votes.opened.initiator);

@@ -9,7 +9,7 @@ use strongroom_domain::{Amount, Asset, wallet::Tier};
 /// Counters and their queries. `strongroom_commands::reconciliation::counters` uses the same names, to compare them.
 const COUNTS: [(&str, &str); 9] = [
     ("accounts", "SELECT count(*) FROM accounts"),
-    ("wallets", "SELECT count(*) FROM wallets"),
+    ("wallets", "SELECT count(*) FROM wallets WHERE state = 'active'"),
     ("transfers", "SELECT count(*) FROM transfers"),
     ("proposals", "SELECT count(*) FROM proposals"),
     ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'open'"),

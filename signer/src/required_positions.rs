@@ -175,6 +175,7 @@ impl RequiredPositions {
             | KeyEvent::Released(_)
             | KeyEvent::BackedUp(_)
             | KeyEvent::Retired(_)
+            | KeyEvent::WalletAbandoned(_)
             | KeyEvent::RecoveryDrilled(_)
             | KeyEvent::CosignerProven(_)
             | KeyEvent::Proven(_) => {}

@@ -96,6 +96,7 @@ fn created(command: &Command) -> u32 {
         Command::OpenAccount { .. }
             | Command::RequestName { .. }
             | Command::CreateWallet { .. }
+            | Command::RequestWallet { .. }
             | Command::DeriveAddress { .. }
             | Command::ChangeLabel { .. }
             | Command::RequestTransfer { .. }

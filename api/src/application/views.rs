@@ -129,6 +129,8 @@ responses! {
         network: String,
         /// The key that signs the wallet's transactions.
         key: String,
+        /// The proposal that a quorum must approve. Empty if the key existed, so that the wallet is active.
+        proposal: Option<String>,
     }
     /// The new address.
     AddressGiven {

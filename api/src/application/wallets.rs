@@ -6,16 +6,17 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Priority, Refusal,
-    Timestamp, TransferId, WalletId,
+    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Priority, ProposalId,
+    Refusal, SignerId, Timestamp, TransferId, WalletId,
     account::{AccountKind, NameRequested},
-    check_label,
+    check_label, default_participants,
     governance::Role,
+    key::{CeremonyPlan, Protocol},
     labels::LabelTarget,
-    next_path, node_headroom,
+    majority, next_path, node_headroom,
     policy::Label,
     transfer::{InternalRequested, InternalTransfer},
-    wallet::{AddressDerived, Tier},
+    wallet::{AddressDerived, PlannedWallet, Tier},
 };
 use strongroom_projections::{ADDRESSES, Filter, Page};
 use strongroom_rpc::Liquidity;
@@ -54,7 +55,9 @@ pub(super) fn operations() -> Vec<Operation> {
         post("create_wallet", "/api/v1/wallets", Application::create_wallet)
             .says(
                 "Creates a wallet.",
-                "A wallet is one key on one blockchain, with all of its addresses.",
+                "A wallet is one key on one blockchain, with all of its addresses. Without `key`, \
+                 this opens one approval request for a new MPC key and the wallet, which becomes \
+                 `active` by itself once signers have generated the key.",
             )
             .roles(&[Role::Initiator])
             .step_up()
@@ -169,9 +172,15 @@ struct CreateWallet {
     /// The blockchain on which the wallet is.
     #[schema(value_type = String, example = "litecoin-regtest")]
     network: Network,
-    /// The key that signs the wallet's transactions. It must not belong to another wallet.
-    #[schema(value_type = Uuid)]
-    key: KeyId,
+    /// An existing key that has no wallet. The wallet is then active at once. Default: a new MPC key.
+    #[schema(value_type = Option<Uuid>)]
+    key: Option<KeyId>,
+    /// The signers that hold a new key. Default: the connected signers, except any that must be left out so that the
+    /// key tolerates an unavailable witness.
+    #[schema(value_type = Option<Vec<Uuid>>)]
+    participants: Option<Vec<SignerId>>,
+    /// How many participants of a new key must sign together. Default: a majority.
+    threshold: Option<u16>,
     /// How the key is kept: `hot` (the default), `warm` or `cold`. Refused if the log shows that the key's participants
     /// are warmer.
     #[schema(value_type = Option<String>)]
@@ -199,8 +208,18 @@ impl Application {
         call: Call<CreateWallet>,
     ) -> Result<views::WalletCreated, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
-        let CreateWallet { network, key, tier, label } = request;
+        let CreateWallet { network, key, participants, threshold, tier, label } = request;
         let tier = tier.unwrap_or(Tier::Hot);
+        let Some(key) = key else {
+            let planned = PlannedWallet { network, tier, label };
+            return self
+                .request_wallet(&caller, idempotency, planned, participants, threshold)
+                .await;
+        };
+        if participants.is_some() || threshold.is_some() {
+            let reason = "`participants` and `threshold` describe a new key: omit them, or `key`";
+            return Err(ApiError::Malformed(reason.to_owned()));
+        }
         let wallet = WalletId(Uuid::now_v7());
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
         // because the wallet that it created the first time has the label already.
@@ -215,6 +234,37 @@ impl Application {
             self.respond(&caller, idempotency.clone(), command, response).await?;
         self.label_new(&caller, idempotency, "wallet", &created.wallet, label).await?;
         Ok(created)
+    }
+
+    /// Opens one proposal for a new MPC key and its wallet.
+    async fn request_wallet(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        wallet: PlannedWallet,
+        participants: Option<Vec<SignerId>>,
+        threshold: Option<u16>,
+    ) -> Result<views::WalletCreated, ApiError> {
+        let network = wallet.network;
+        if network.has_own_node() {
+            let reason =
+                format!("a wallet on {network} needs `key`: see docs/operate/lightning.md");
+            return Err(ApiError::Malformed(reason));
+        }
+        let participants =
+            participants.map_or_else(|| self.bus().read(default_participants), Ok)?;
+        let threshold = threshold.unwrap_or_else(|| majority(participants.len()));
+        let key = KeyId(Uuid::now_v7());
+        let protocol = Protocol::default_mpc(network.signs());
+        let plan = CeremonyPlan { key, protocol, threshold, participants };
+        let proposal = ProposalId(self.bus().new_id());
+        let expires_at = self.expiry(None);
+        let initiator = caller.user;
+        let command = Command::RequestWallet { proposal, plan, wallet, initiator, expires_at };
+        let response = json!({
+            "wallet": WalletId::planned(key), "network": network, "key": key, "proposal": proposal,
+        });
+        self.respond(caller, idempotency, command, response).await
     }
 
     /// Each request gets a new address, with two exceptions. On Lightning, a client's account keeps its address, and
@@ -335,6 +385,10 @@ impl Application {
     ) -> Result<(Address, AddressPath, String), ApiError> {
         let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
         let (network, path, id, key) = self.bus().read(|state| {
+            if state.planned_wallets.keys().any(|key| WalletId::planned(*key) == wallet) {
+                let reason = reasons::wallet_not_yet_active(wallet);
+                return Err(Refusal::new(ErrorCode::WalletState, reason).into());
+            }
             let active_wallet = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
             // Checked before the key, because this refusal names the successor, which must be used instead.
             active_wallet.check_not_rotated()?;

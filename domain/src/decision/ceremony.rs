@@ -16,12 +16,15 @@ use crate::{
     },
     proposal::{KeyCeremony, Subject},
     reasons,
+    wallet::PlannedWallet,
 };
 
-/// Validates a ceremony's plan and participants, and opens the proposal to approve it.
+/// Validates a ceremony's plan and participants, and opens the proposal to approve it. The caller
+/// has checked `wallet`.
 pub(super) fn request(
     state: &State,
     request: KeyRequest,
+    wallet: Option<PlannedWallet>,
     initiator: UserId,
     expires_at: Timestamp,
     now: Timestamp,
@@ -38,7 +41,7 @@ pub(super) fn request(
     let requested = state.decide_key(plan.key, key::Command::Request { request, initiator })?;
     check_derived_keys(state, &plan)?;
     // The proposal includes the cosigners' keys, so that the approval can't be used for others.
-    let subject = Subject::from(KeyCeremony { plan, cosigners });
+    let subject = Subject::from(KeyCeremony { plan, cosigners, wallet });
     let quorums = subject.quorums(state)?;
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }

@@ -5,7 +5,7 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, Refusal, State, Stream, UserId,
+    ErrorCode, Refusal, State, Stream, UserId, WalletId,
     governance::Role,
     labels::{LabelChanged, LabelTarget},
     policy::Label,
@@ -50,7 +50,7 @@ pub(super) fn decide(state: &State, changed: LabelChanged) -> DecisionResult {
 }
 
 /// Refuses a label that another wallet or signer in use already has, because approvers could
-/// confuse the two.
+/// confuse the two. A planned wallet counts as in use.
 pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), Refusal> {
     let is_other = |(other, other_label): &(LabelTarget, &Label)| {
         *other_label == label
@@ -69,6 +69,12 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
             other.kind(),
             other.id(),
         ));
+    }
+    let named = state.planned_wallets.iter().filter(|(_, plan)| plan.label.as_ref() == Some(label));
+    let mut planned = named.map(|(key, _)| LabelTarget::Wallet(WalletId::planned(*key)));
+    if let Some(other) = planned.find(|other| *other != labeled && other.kind() == labeled.kind()) {
+        let reason = reasons::label_in_use(label, other.kind(), other.id());
+        return ErrorCode::LabelState.refuse(reason);
     }
     Ok(())
 }

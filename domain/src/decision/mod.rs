@@ -77,7 +77,7 @@ pub use signers::{check_builds, check_trusted};
 pub(crate) use stuck::transaction_with_change;
 pub use subsidy::{SubsidyHeadroom, can_subsidize};
 pub(crate) use wallets::balance_of;
-pub use wallets::next_path;
+pub use wallets::{default_participants, has_one_address, majority, next_path};
 
 use crate::{
     Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId,
@@ -132,6 +132,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
     if let C::RequestTransfer { proposal, .. }
     | C::RequestRefill { proposal, .. }
     | C::RequestKey { proposal, .. }
+    | C::RequestWallet { proposal, .. }
     | C::RequestKeyChange { proposal, .. }
     | C::Propose { proposal, .. } = command
     {
@@ -170,10 +171,18 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::RequestKey { proposal, plan, cosigners, initiator, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };
-            ceremony::request(state, request, initiator, expires_at, now)
+            ceremony::request(state, request, None, initiator, expires_at, now)
+        }
+        C::RequestWallet { proposal, plan, wallet, initiator, expires_at } => {
+            wallets::check_request(state, &plan, &wallet, initiator)?;
+            let request = KeyRequest { plan, cosigners: Vec::new(), proposal };
+            ceremony::request(state, request, Some(wallet), initiator, expires_at, now)
         }
         C::PublishRound { key, published } => ceremony::publish_round(state, key, published),
-        C::ProveKey { key, proven } => state.decide_key(key, key::Command::Prove(proven)),
+        C::ProveKey { key, proven } => {
+            let proof = state.decide_key(key, key::Command::Prove(proven))?;
+            Ok(proof.and(wallets::create_planned(state, key)))
+        }
         C::ProveCosigner { key, proven } => {
             state.decide_key(key, key::Command::ProveCosigner(proven))
         }

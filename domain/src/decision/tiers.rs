@@ -23,35 +23,41 @@ pub(super) fn check(
     tier: Tier,
     signers: BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
+    check_plan(state, &changed.plan, changed.cosigners.len(), tier, signers)
+}
+
+/// Like [`check`], for a key that may not exist yet and has this many outside cosigners.
+pub(super) fn check_plan(
+    state: &State,
+    changed: &CeremonyPlan,
+    cosigners: usize,
+    tier: Tier,
+    signers: BTreeSet<SignerId>,
+) -> Result<(), Refusal> {
     let active_wallets = state.active_wallets().map(|(_, active_wallet)| active_wallet);
     let others: Vec<&ActiveWallet> =
-        active_wallets.filter(|active_wallet| active_wallet.key != changed.plan.key).collect();
+        active_wallets.filter(|active_wallet| active_wallet.key != changed.key).collect();
     // No wallet can be warmer than hot.
     if tier == Tier::Hot && others.iter().all(|active_wallet| active_wallet.tier == Tier::Hot) {
         return Ok(());
     }
     let other_wallets = others.into_iter().filter_map(|active_wallet| {
         let key = state.key(active_wallet.key).existing().ok()?;
-        Some((active_wallet.tier, key, key.all_signers()))
+        let id = key.wallets.first().copied();
+        Some((active_wallet.tier, id, key.plan.threshold, key.cosigners.len(), key.all_signers()))
     });
-    let wallets: Vec<_> = other_wallets.chain([(tier, changed, signers)]).collect();
+    let wallets: Vec<_> =
+        other_wallets.chain([(tier, None, changed.threshold, cosigners, signers)]).collect();
     let hot_wallets = wallets.iter().filter(|(tier, ..)| *tier == Tier::Hot);
     let hot_signers: BTreeSet<SignerId> =
-        hot_wallets.flat_map(|(_, _, signers)| signers).copied().collect();
+        hot_wallets.flat_map(|(.., signers)| signers).copied().collect();
     let governance = state.governance.in_force()?;
-    for (tier, key, signers) in &wallets {
-        let threshold = key.plan.threshold;
-        let participants = ParticipantCounts::new(
-            governance,
-            threshold,
-            key.cosigners.len(),
-            signers,
-            &hot_signers,
-        );
+    for (tier, other_wallet, threshold, cosigners, signers) in &wallets {
+        let participants =
+            ParticipantCounts::new(governance, *threshold, *cosigners, signers, &hot_signers);
         participants.check(*tier).map_err(|refusal| {
-            let wallet = key.wallets.first().copied().filter(|_| key.plan.key != changed.plan.key);
-            let reason = match wallet {
-                Some(wallet) => reasons::other_wallet_tier_violated(wallet, refusal.reason),
+            let reason = match other_wallet {
+                Some(wallet) => reasons::other_wallet_tier_violated(*wallet, refusal.reason),
                 None => refusal.reason,
             };
             Refusal::new(refusal.code, reason)

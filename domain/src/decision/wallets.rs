@@ -3,15 +3,26 @@
 //! A wallet is one key on one network. A key gets further wallets only through the `extend_wallet`
 //! proposal. Each derived address has an [`AddressPath`], and can be assigned to the account that
 //! its deposits are credited to.
+//!
+//! A wallet is either created at once with an existing key, or *planned*: approved together with a
+//! new key, and created by the entry that records the key's proof of possession.
 
-use super::{DecisionResult, Events, own_node, tiers};
+use super::{DecisionResult, Events, check_builds, check_trusted, labels, own_node, tiers};
 use crate::{
-    Address, AddressPath, Branch, ErrorCode, Refusal, SignatureKind, State, UserId, WalletId,
+    Address, AddressPath, Branch, ErrorCode, KeyId, Network, Refusal, SignatureKind, SignerId,
+    State, Stream, UserId, WalletId,
     governance::Role,
-    key::{self, KeyScheme, Protocol},
+    key::{self, CeremonyPlan, KeyEvent, KeyScheme, Protocol},
+    labels::{LabelChanged, LabelTarget},
     reasons,
-    wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
+    wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress, PlannedWallet, Tier},
 };
+use std::collections::BTreeSet;
+
+/// The fewest participants of a default key: with fewer, losing one signer would lose the key.
+const MIN_DEFAULT_PARTICIPANTS: usize = 3;
+/// The most participants that [`CeremonyPlan::check`] accepts.
+const MAX_PARTICIPANTS: usize = 10;
 
 /// Returns the kind of on-chain signature that the protocol produces, or `None` if no network
 /// accepts its signatures.
@@ -28,6 +39,101 @@ const fn signs_for(protocol: Protocol) -> Option<SignatureKind> {
     }
 }
 
+/// Returns the smallest threshold that is more than half of `participants`.
+pub fn majority(participants: usize) -> u16 {
+    u16::try_from((participants / 2).saturating_add(1)).unwrap_or(u16::MAX)
+}
+
+/// Chooses the participants of a new wallet's MPC key, which has a [`majority`] threshold.
+///
+/// They are the connected signers that may take new work, in the order of their labels. A higher
+/// threshold needs more witnesses, so the last ones are left out if that lets the key tolerate an
+/// unavailable witness: four signers without outside witnesses get a 2-of-3 key.
+///
+/// # Errors
+///
+/// [`ErrorCode::CeremonyPlan`] if fewer than three signers qualify.
+pub fn default_participants(state: &State) -> Result<Vec<SignerId>, Refusal> {
+    let governance = state.governance.in_force()?;
+    let mut signers: Vec<SignerId> = governance.signers.keys().copied().collect();
+    signers.retain(|id| {
+        !governance.is_offline(*id)
+            && check_trusted(state, [id]).is_ok()
+            && check_builds(state, [id]).is_ok()
+    });
+    if signers.len() < MIN_DEFAULT_PARTICIPANTS {
+        return ErrorCode::CeremonyPlan
+            .refuse(reasons::default_key_lacks_signers(signers.len(), MIN_DEFAULT_PARTICIPANTS));
+    }
+    signers.sort_by_key(|id| state.labels.get(LabelTarget::Signer(*id)));
+    let count = (MIN_DEFAULT_PARTICIPANTS..=signers.len().min(MAX_PARTICIPANTS))
+        .rfind(|count| governance.cosignatures(majority(*count)) < governance.witnesses());
+    signers.truncate(count.unwrap_or(MIN_DEFAULT_PARTICIPANTS));
+    Ok(signers)
+}
+
+/// Checks that a key with these current `signers` and this many outside cosigners suits the network
+/// and the tier, and that the policy admits the network.
+fn check_key(
+    state: &State,
+    plan: &CeremonyPlan,
+    cosigners: usize,
+    signers: BTreeSet<SignerId>,
+    network: Network,
+    tier: Tier,
+) -> Result<(), Refusal> {
+    let governance = state.governance.in_force()?;
+    if signs_for(plan.protocol) != Some(network.signs()) {
+        return ErrorCode::WalletState
+            .refuse(reasons::key_protocol_wrong_network(plan.protocol.name(), network));
+    }
+    tiers::check_network(network, tier)?;
+    tiers::check_clocks(governance, network, &signers)?;
+    tiers::check_plan(state, plan, cosigners, tier, signers)?;
+    governance.policy.check_admits(network)
+}
+
+/// Refuses a planned wallet that couldn't be created now, so that it never reaches approvers.
+pub(super) fn check_request(
+    state: &State,
+    plan: &CeremonyPlan,
+    planned: &PlannedWallet,
+    initiator: UserId,
+) -> Result<(), Refusal> {
+    state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
+    plan.check(&[])?;
+    let signers = plan.participants.iter().copied().collect();
+    check_key(state, plan, 0, signers, planned.network, planned.tier)?;
+    let labeled = LabelTarget::Wallet(WalletId::planned(plan.key));
+    planned.label.as_ref().map_or(Ok(()), |label| labels::check(state, labeled, label))
+}
+
+/// Creates the wallet that was planned for a key, if any. The same entry records the key's proof.
+///
+/// The rules are checked again, because they may have changed since the request. A refusal abandons
+/// the wallet but not the proof, which would otherwise be retried forever.
+pub(super) fn create_planned(state: &State, key_id: KeyId) -> Events {
+    let Some(planned) = state.planned_wallets.get(&key_id) else { return Events::default() };
+    planned_events(state, key_id, planned).unwrap_or_else(|refusal| {
+        let abandoned = key::WalletAbandoned { reason: refusal.reason };
+        Events::one(Stream::Key(key_id), KeyEvent::from(abandoned))
+    })
+}
+
+fn planned_events(state: &State, key_id: KeyId, planned: &PlannedWallet) -> DecisionResult {
+    let PlannedWallet { network, tier, label } = planned.clone();
+    let active = state.key(key_id).active()?;
+    check_key(state, &active.plan, active.cosigners.len(), active.all_signers(), network, tier)?;
+    let id = WalletId::planned(key_id);
+    let created = Created { network, key: key_id, tier };
+    // The key aggregate would refuse the assignment, because it doesn't see this entry's proof.
+    let assigned = Events::one(Stream::Key(key_id), KeyEvent::from(key::Assigned { wallet: id }));
+    let events = state.decide_wallet(id, wallet::Command::Create(created))?.and(assigned);
+    let Some(label) = label else { return Ok(events) };
+    let changed = LabelChanged { labeled: LabelTarget::Wallet(id), label, proposal: None };
+    Ok(events.and(labels::decide(state, changed)?))
+}
+
 /// Creates a wallet and assigns its key to it. The key must suit the network and the tier.
 pub(super) fn create_wallet(
     state: &State,
@@ -36,21 +142,12 @@ pub(super) fn create_wallet(
     initiator: UserId,
 ) -> DecisionResult {
     let Created { network, key: key_id, tier } = created;
-    let governance = state.governance.in_force()?;
-    governance.may(initiator, &[Role::Initiator])?;
+    state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     let active = state.key(key_id).active()?;
-    let protocol = active.plan.protocol;
-    if signs_for(protocol) != Some(network.signs()) {
-        return ErrorCode::WalletState
-            .refuse(reasons::key_protocol_wrong_network(protocol.name(), network));
-    }
     if crate::id::is_derived(id.0) {
         return ErrorCode::WalletState.refuse(reasons::wallet_id_reserved_for_siblings());
     }
-    tiers::check_network(network, tier)?;
-    tiers::check_clocks(governance, network, &active.all_signers())?;
-    tiers::check(state, active, tier, active.all_signers())?;
-    governance.policy.check_admits(network)?;
+    check_key(state, &active.plan, active.cosigners.len(), active.all_signers(), network, tier)?;
     let events = state.decide_wallet(id, wallet::Command::Create(created))?;
     if let Some(wallet) = active.wallets.first() {
         return ErrorCode::KeyState.refuse(reasons::key_already_assigned(*wallet));
@@ -60,7 +157,11 @@ pub(super) fn create_wallet(
 
 /// Whether the wallet is limited to its key's own address. On account-based networks, further
 /// addresses need child keys, and an HSM signs only with the key itself.
-fn has_one_address(state: &State, wallet: &ActiveWallet) -> Result<bool, Refusal> {
+///
+/// # Errors
+///
+/// Refuses if the wallet's key doesn't exist.
+pub fn has_one_address(state: &State, wallet: &ActiveWallet) -> Result<bool, Refusal> {
     let key = state.key(wallet.key).existing()?;
     Ok(!wallet.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Threshold)
 }

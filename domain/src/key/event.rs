@@ -93,6 +93,13 @@ events! {
         pub wallet: WalletId,
     }
 
+    /// The wallet that was requested with the key can't be created, because the policy or other
+    /// wallets changed in the meantime. The key remains available for another wallet.
+    pub struct WalletAbandoned = "key.wallet_abandoned" {
+        /// The rule that the wallet would break.
+        pub reason: Reason,
+    }
+
     /// The ceremony failed, or its proposal was not approved. The key will never exist.
     pub struct CeremonyFailed = "key.ceremony_failed" {
         /// Why no key was generated.

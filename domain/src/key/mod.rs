@@ -313,7 +313,8 @@ impl Aggregate for Key {
             }
             (Self::Requested(_) | Self::Ceremony(_), E::CeremonyFailed(_)) => Self::Failed,
             (Self::Active(active), E::Quarantined(_) | E::Halted(_)) => Self::Quarantined(active),
-            (Self::Quarantined(active), E::Released(_)) => Self::Active(active),
+            (Self::Quarantined(active), E::Released(_))
+            | (Self::Active(active), E::WalletAbandoned(_)) => Self::Active(active),
             (Self::Active(mut active), event) => {
                 active.evolve_shares(event).map_err(|_| corrupt())?;
                 Self::Active(active)

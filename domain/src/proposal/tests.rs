@@ -41,7 +41,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
         participants: vec![crate::SignerId(Uuid::from_u128(8))],
     };
     Opened {
-        subject: KeyCeremony { plan, cosigners: Vec::new() }.into(),
+        subject: KeyCeremony { plan, cosigners: Vec::new(), wallet: None }.into(),
         initiator: INITIATOR,
         policy_version: 1,
         last_label: None,

@@ -26,7 +26,7 @@ crate::define_reasons! {
         "only a sibling wallet can mirror addresses",
         next "Extend the wallet to the other network, and mirror the address in the new wallet";
     wallet_id_reserved_for_siblings() =
-        "version 8 UUIDs are reserved for sibling wallets";
+        "version 8 UUIDs are reserved for sibling wallets, and for wallets with a new key";
     mirror_client_mismatch(address: &Address, client: ClientId) =
         "address {address} can only be mirrored to an unrestricted account of client {client}";
     address_already_mirrored(address: &Address) =

@@ -75,4 +75,9 @@ crate::define_reasons! {
         "the wallet can't be {tier}: signers that also serve a hot wallet ({count} of \
          {participants} participants) can reach the threshold of {threshold} on their own",
         next "Use more signers that hold no hot wallet's key";
+
+    default_key_lacks_signers(available: usize, needed: usize) =
+        "a default key requires {needed} connected signers that can take new work, but there are \
+         only {available}",
+        next "Enroll more signers, or name the key's participants";
 }

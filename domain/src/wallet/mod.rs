@@ -23,7 +23,7 @@ pub use tier::{ParticipantCounts, Tier};
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
     ErrorCode, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId, WalletId,
-    max_internal_transfer_cost, reasons,
+    max_internal_transfer_cost, policy::Label, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +52,19 @@ pub struct ActiveWallet {
     pub rotation: Option<RotationApproved>,
     /// Set if this is a sibling wallet.
     pub sibling: Option<Sibling>,
+}
+
+/// A wallet that is requested together with its key, and created when that key has given its proof
+/// of possession. Its ID is [`WalletId::planned`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlannedWallet {
+    /// The network on which it will hold funds.
+    pub network: Network,
+    /// Whether it will be hot, warm or cold.
+    pub tier: Tier,
+    /// Its first label, which no other wallet can take in the meantime.
+    pub label: Option<Label>,
 }
 
 /// The link from a *sibling wallet* to its original. A sibling uses the original's key on another

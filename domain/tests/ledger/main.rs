@@ -55,6 +55,7 @@ mod observers;
 mod offline_sessions;
 mod orders;
 mod own_clock;
+mod planned_wallets;
 mod policy;
 mod prices_and_discrepancies;
 mod properties;

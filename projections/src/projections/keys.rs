@@ -201,6 +201,7 @@ add_wallet(rows, id, assigned.wallet)
         E::RoundPublished(_)
         | E::Confirmed(_)
         | E::EpochConfirmed(_)
+        | E::WalletAbandoned(_)
         | E::BackedUp(_)
         | E::RecoveryDrilled(_) => Ok(()),
     }

@@ -5,9 +5,11 @@ use super::accounts::SIDES;
 use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows};
 use serde_json::json;
 use strongroom_domain::{
-    Asset, Branch, Event, GAP_LIMIT, Stream,
+    Asset, Branch, Event, GAP_LIMIT, KeyId, Stream, WalletId,
     account::{AccountEvent, JournalEntry, LedgerAccount},
+    key::KeyEvent,
     labels::LabelTarget,
+    proposal::{ProposalEvent, Subject},
     wallet::WalletEvent,
 };
 
@@ -23,7 +25,17 @@ pub static WALLETS: Projection = Projection {
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
-        Column::time("created_at", "When the wallet was created.").found_by(Lookup::Days),
+        Column::time("created_at", "When the wallet was requested.").found_by(Lookup::Days),
+        Column::one_of(
+            "state",
+            &["pending_approval", "generating", "active", "failed"],
+            "`pending_approval`: a quorum must approve the wallet and its key. `generating`: signers \
+             are generating the key. `active`: the wallet can be used. `failed`: it never can.",
+        )
+        .filterable(),
+        Column::id("proposal", "The proposal for the wallet and its key, unless the key existed before.")
+            .optional(),
+        Column::reason("failure", "Why the wallet failed.").optional(),
         Column::text("network", "litecoin-regtest", "The blockchain on which the wallet is.")
             .filterable(),
         Column::id("key", "The key that signs the wallet's transactions.").filterable(),
@@ -135,10 +147,28 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         return rows.update(&[&id], label);
     }
     match (logged.stream, logged.event) {
-        (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => rows.insert(json!({
-            "wallet": id, "created_at": logged.time, "network": created.network, "key": created.key,
-            "tier": created.tier, "fees": { "debits": "0", "credits": "0" }, "address_count": 0,
-        })),
+        (Stream::Proposal(proposal), Event::Proposal(ProposalEvent::Opened(opened))) => {
+            let Subject::KeyCeremony(ceremony) = &opened.subject else { return Ok(()) };
+            let Some(planned) = &ceremony.wallet else { return Ok(()) };
+            let key = ceremony.plan.key;
+            rows.insert(json!({
+                "wallet": WalletId::planned(key), "label": planned.label, "created_at": logged.time,
+                "state": "pending_approval", "proposal": proposal, "network": planned.network,
+                "key": key, "tier": planned.tier, "fees": { "debits": "0", "credits": "0" },
+                "address_count": 0,
+            }))
+        }
+        (Stream::Key(key), Event::Key(event)) => follow_key(rows, key, event),
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => {
+            if id == WalletId::planned(created.key) {
+                return rows.update(&[&id], json!({ "state": "active" }));
+            }
+            rows.insert(json!({
+                "wallet": id, "created_at": logged.time, "state": "active",
+                "network": created.network, "key": created.key, "tier": created.tier,
+                "fees": { "debits": "0", "credits": "0" }, "address_count": 0,
+            }))
+        }
         (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(_))) => {
             rows.change(&[&id], |row| {
                 let count = row.get("address_count").as_u64().ok_or(RowMisfit)?;
@@ -158,6 +188,24 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             journal_entries(event).map_or(Ok(()), |(_, entries)| book_fees(rows, entries))
         }
     }
+}
+
+/// Updates the state of the wallet that was requested together with a key, if there is one.
+fn follow_key(rows: &Rows<'_>, key: KeyId, event: &KeyEvent) -> Result<(), ApplyError> {
+    let changes = if let KeyEvent::CeremonyApproved(_) = event {
+        json!({ "state": "generating" })
+    } else if let KeyEvent::CeremonyFailed(failed) = event {
+        json!({ "state": "failed", "failure": failed.reason })
+    } else if let KeyEvent::WalletAbandoned(abandoned) = event {
+        json!({ "state": "failed", "failure": abandoned.reason })
+    } else {
+        return Ok(());
+    };
+    let id = WalletId::planned(key);
+    if rows.find(&[&id])?.is_none() {
+        return Ok(());
+    }
+    rows.update(&[&id], changes)
 }
 
 /// The journal entries in an event, and their asset.

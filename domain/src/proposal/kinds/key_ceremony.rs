@@ -1,13 +1,14 @@
 //! The `key_ceremony` proposal: authorizes the generation of a threshold key, a single key, or a
-//! multisig key that may include external cosigners.
+//! multisig key that may include external cosigners. It can also authorize the key's wallet.
 //!
 //! The proposal stays approved while the signers run the ceremony.
 
 use super::prelude::*;
 use crate::{
-    Reason,
+    Reason, WalletId,
     key::{CeremonyPlan, Command, Cosigner, KeyScheme},
     transfer,
+    wallet::PlannedWallet,
 };
 
 /// A proposal to generate a key.
@@ -19,6 +20,9 @@ pub struct KeyCeremony {
     /// For a multisig key, the external cosigners: those that aren't Strongroom signers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cosigners: Vec<Cosigner>,
+    /// The wallet to create once the key exists, if it was requested together with the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wallet: Option<PlannedWallet>,
 }
 
 impl ProposalAction for KeyCeremony {
@@ -35,10 +39,15 @@ impl ProposalAction for KeyCeremony {
     }
 
     fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
-        match self.plan.protocol.scheme() {
+        let key = match self.plan.protocol.scheme() {
             KeyScheme::Multisig => multisig(names, &self.plan, &self.cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => ceremony(names, &self.plan),
-        }
+        };
+        let Some(PlannedWallet { network, tier, label }) = &self.wallet else { return key };
+        key.field("For wallet:", WalletId::planned(self.plan.key))
+            .fields("Named:", label.as_ref())
+            .field("Network:", *network)
+            .field("Tier:", tier.name())
     }
 }
 

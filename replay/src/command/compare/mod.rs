@@ -194,7 +194,10 @@ impl StateComparison {
         })?;
         view.each(&WALLETS, |row| {
             let subject = format!("fees of wallet {}", row.text("wallet"));
-            self.check(subject, booked_totals(row, "fees")?);
+            // A wallet has no books until its key exists.
+            if row.text("state") == "active" {
+                self.check(subject, booked_totals(row, "fees")?);
+            }
             Ok(())
         })?;
         view.each(&HOLDINGS, |row| {

@@ -421,6 +421,9 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Cosigner {} of key {id} {signed_proof} its own key.", proven.place)
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
+        KeyEvent::WalletAbandoned(abandoned) => {
+            format!("Key {id} got no wallet: {}.", narrator.reason(&abandoned.reason))
+        }
         KeyEvent::ChangeRequested(requested) => {
             let initiator = narrator.user(requested.initiator);
             format!("{initiator} requested new shares of key {id}, as epoch {}.", requested.epoch)

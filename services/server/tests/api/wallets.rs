@@ -29,6 +29,27 @@ async fn a_read_contains_every_earlier_write() {
 }
 
 #[tokio::test]
+async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = json!({ "network": "litecoin-regtest", "label": "Hot" });
+    let created = server.post(&ian, "/wallets", "w", &body).await;
+    assert_eq!(created.status, 201, "{created:?}");
+    server.stop().await;
+    let server = home.serve().await;
+    let path = format!("/wallets/{}", created.text("wallet"));
+    let wallet = server.get(&ian, &path).await;
+    assert_eq!(wallet.body["wallet"]["state"], "pending_approval");
+    assert_eq!(wallet.body["wallet"]["label"], "Hot");
+    assert_eq!(wallet.body["wallet"]["proposal"], created.text("proposal"));
+    let body = json!({ "account": home.account });
+    let early = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
+    assert_eq!(early.body["reason"]["code"], "wallet_not_yet_active");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     let home = ServerHome::new();
     let server = home.serve().await;

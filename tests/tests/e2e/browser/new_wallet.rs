@@ -24,21 +24,16 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
 
     browser.click_on("Create a wallet");
     browser.click_on("Ethereum dev");
-    await_usable("How many must sign together");
-    browser.click_on("Propose the key");
-    await_usable("The key waits for approval.");
-    // Other users approve, and signers make the key.
-    let keys = desk.initiator().get("/keys?order=desc").ok();
-    let key = &keys["data"][0];
-    assert_eq!(key["threshold"], 2);
-    assert_eq!(key["participants"].as_array().unwrap().len(), 3);
-    desk.approve(&text(key, "proposal"));
-    let key_path = format!("/keys/{}", text(key, "key"));
-    desk.initiator().wait(&key_path, TIMEOUT, |key| key["state"] == "active");
-    browser.click_on("Look again");
-    await_usable("The key is ready.");
+    await_usable("Propose the wallet");
     browser.fill("Name", "Withdrawals");
-    browser.click_on("Create the wallet");
+    browser.click_on("Propose the wallet");
+    await_usable("The wallet waits for approval.");
+    // Other users approve, and signers make the key.
+    let path = format!("/wallets/{}", browser.url().rsplit('/').next().unwrap());
+    desk.approve(&text(&desk.initiator().get(&path).ok()["wallet"], "proposal"));
+    desk.initiator().wait(&path, TIMEOUT, |response| response["wallet"]["state"] == "active");
+    browser.click_on("Look again");
+    await_usable("New name");
     browser.await_text("h1", "Hot wallet Withdrawals on Ethereum dev");
     println!("clicks: create a wallet {}", browser.take_clicks());
 

@@ -1,19 +1,32 @@
-//! The due diligence (KYC) status of each client, which determines whether they can withdraw and
-//! which of the policy's limits apply.
+//! How each client was created, and their due diligence (KYC) status, which determines whether they
+//! can withdraw and which of the policy's limits apply.
 //!
 //! An active client has a *class*, which is one of the policy's ordered levels. The log stores only
 //! the status: the evidence for it stays on the compliance server. `decision/clients.rs` checks who
 //! may set a status.
 
 use crate::{
-    Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId, event::events,
-    governance::ServiceAccountSignature, policy::Label,
+    Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId,
+    account::AccountKind, event::events, governance::ServiceAccountSignature, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 events! {
     ClientEvent:
+
+    /// A client was created under the institution's own ID for it.
+    pub struct ClientCreated = "client.created" {
+        /// The ID that [`ClientId::derive`] computes from `external_id`.
+        pub client: ClientId,
+        /// The institution's ID for the client. Must not be personal data, because the log is never
+        /// erased.
+        pub external_id: Label,
+        /// The kind of all its accounts, which never changes.
+        pub kind: AccountKind,
+        /// The label in the request. The same entry sets it with a `label.changed` event.
+        pub label: Option<Label>,
+    }
 
     /// A client's status was set or changed.
     pub struct ClientStatusSet = "client.status_set" {
@@ -66,10 +79,22 @@ pub enum ClientStatusAuthor {
     Server(ServiceAccountSignature),
 }
 
+/// What the request that created a client specified. A repeated request must specify the same.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ClientOrigin {
+    /// The kind of all the client's accounts.
+    pub kind: AccountKind,
+    /// The client's first label, which may have changed since.
+    pub label: Option<Label>,
+}
+
 /// The aggregate of all clients' statuses. A client without a status is still an applicant.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Clients {
     known: BTreeMap<ClientId, ClientStatus>,
+    /// The clients that have an external ID. Never pruned, so that the ID is unique forever.
+    #[serde(deserialize_with = "crate::state::packed")]
+    origins: BTreeMap<ClientId, ClientOrigin>,
     /// An index of active clients by review deadline, which avoids scanning `known`.
     reviews: BTreeMap<Timestamp, BTreeSet<ClientId>>,
     /// An index of closed clients by closing time.
@@ -95,6 +120,11 @@ impl ClientStatus {
 }
 
 impl Clients {
+    /// Returns how a client was created, or `None` if it is unknown or has no external ID.
+    pub fn origin(&self, client: ClientId) -> Option<&ClientOrigin> {
+        self.origins.get(&client)
+    }
+
     /// Returns a client's status, or `None` if the client is still an applicant.
     pub fn status(&self, client: ClientId) -> Option<&ClientStatus> {
         self.known.get(&client)
@@ -164,12 +194,14 @@ impl Aggregate for Clients {
         Ok(if is_known { Vec::new() } else { vec![set.into()] })
     }
 
-    fn evolve(
-        &mut self,
-        ClientEvent::ClientStatusSet(set): &ClientEvent,
-        _: Timestamp,
-    ) -> Result<(), Corrupt> {
-        self.set(set.client, &set.status);
+    fn evolve(&mut self, event: &ClientEvent, _: Timestamp) -> Result<(), Corrupt> {
+        match event {
+            ClientEvent::ClientCreated(created) => {
+                let origin = ClientOrigin { kind: created.kind, label: created.label.clone() };
+                self.origins.insert(created.client, origin);
+            }
+            ClientEvent::ClientStatusSet(set) => self.set(set.client, &set.status),
+        }
         Ok(())
     }
 }

@@ -160,6 +160,9 @@ pub enum Command {
     QuarantineSigner { signer: SignerId, quarantined: signer::Quarantined },
 
     // Accounts and wallets.
+    /// Creates a client, whose ID is derived from `external_id`. An identical command changes
+    /// nothing, and a different one for the same external ID is refused.
+    CreateClient { external_id: Label, kind: AccountKind, label: Option<Label>, user: UserId },
     /// Opens a client account or a house account for one asset.
     OpenAccount {
         account: AccountId,

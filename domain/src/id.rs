@@ -82,6 +82,15 @@ ids! {
     ScreeningId,
 }
 
+impl ClientId {
+    /// Derives a client's ID from the institution's own ID for that client, so that a compromised
+    /// server can't map an external ID to another client.
+    #[must_use]
+    pub fn derive(external_id: &crate::policy::Label) -> Self {
+        Self(derived("strongroom/client/v1", &[external_id.as_str()]))
+    }
+}
+
 impl From<ClientId> for SubjectId {
     fn from(client: ClientId) -> Self {
         Self(client.0)

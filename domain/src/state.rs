@@ -431,7 +431,10 @@ impl State {
         if self.house_clients.contains(&client) {
             return Some(AccountKind::House);
         }
-        self.account_holders.contains_key(&client).then_some(AccountKind::Client)
+        if self.account_holders.contains_key(&client) {
+            return Some(AccountKind::Client);
+        }
+        self.clients.origin(client).map(|origin| origin.kind)
     }
 
     /// Returns the NFTs for which a client has an account.

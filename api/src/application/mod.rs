@@ -4,6 +4,7 @@
 mod approvals;
 mod bulk_approval;
 mod calls;
+mod clients;
 mod compliance;
 mod contacts;
 mod cosigners;
@@ -82,6 +83,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
         bulk_approval::operations(),
+        clients::operations(),
         compliance::operations(),
         contacts::operations(),
         cosigners::operations(),

@@ -94,6 +94,7 @@ fn created(command: &Command) -> u32 {
     let creates = matches!(
         command,
         Command::OpenAccount { .. }
+            | Command::CreateClient { .. }
             | Command::RequestName { .. }
             | Command::CreateWallet { .. }
             | Command::RequestWallet { .. }

@@ -89,6 +89,15 @@ macro_rules! responses {
 }
 
 responses! {
+    /// The client with this external ID.
+    ClientCreated {
+        /// The client's id, which is derived from the external ID.
+        client: String,
+        /// The client's ID in the institution's own systems.
+        external_id: String,
+        /// `client`, or `house` for the institution's own funds.
+        kind: String,
+    }
     /// The new account.
     AccountOpened {
         /// The account's id.

@@ -120,14 +120,8 @@ impl Application {
         Self::require_client(&caller, request.client, || {
             Refusal::new(ErrorCode::RoleMissing, reasons::credential_limited_to_clients()).into()
         })?;
-        // Otherwise a typing error would make a new client, whose deposits would go unnoticed.
-        if let Some(client) = request.client
-            && !self.bus().read(|state| {
-                state.account_holders.contains_key(&client)
-                    || state.clients.status(client).is_some()
-            })
-        {
-            return Err(ApiError::NotFound { what: "client", id: client.to_string() });
+        if let Some(client) = request.client {
+            self.require_known_client(&caller, client)?;
         }
         let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;

@@ -22,6 +22,8 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("AccountStatement.object", "list"),
     ("AccountStatement.opening", "0"),
     ("AccountStatement.to", "2026-01-31"),
+    ("ClientCreated.external_id", "user-17"),
+    ("ClientCreated.kind", "client"),
     ("CastVote.key", PUBLIC_KEY),
     ("BulkApprove.key", PUBLIC_KEY),
     ("BulkApprove.proposals", PROPOSAL_IDS),

@@ -1,21 +1,53 @@
-//! Rules for client statuses: who may set one, and which clients may withdraw.
+//! Rules for clients: creating one, who may set its status, and which clients may withdraw.
 //!
-//! They apply only if the policy defines *classes*, which are ordered client levels. Then only
+//! Statuses apply only if the policy defines *classes*, which are ordered client levels. Then only
 //! active clients can withdraw. The compliance quorum can set any status, a single compliance
 //! officer can only make one stricter, and the compliance server can only admit new clients to the
 //! lowest class.
 
-use super::{DecisionResult, decide_on, prices::check_time};
+use super::{DecisionResult, Events, decide_on, labels, prices::check_time};
 use crate::{
-    ClientId, ErrorCode, Reason, Refusal, State, Stream, Timestamp, approval_message,
-    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
+    ClientId, ErrorCode, Reason, Refusal, State, Stream, Timestamp, UserId,
+    account::AccountKind,
+    approval_message,
+    clients::{ClientCreated, ClientEvent, ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::Role,
+    labels::{LabelChanged, LabelTarget},
     policy::{ClientRules, Label, Policy},
     reasons,
 };
 
 pub(crate) fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::ClientStatus.refuse(reason)
+}
+
+/// Creates the client with this external ID, unless an identical request already did.
+pub(super) fn create(
+    state: &State,
+    external_id: Label,
+    kind: AccountKind,
+    label: Option<Label>,
+    initiator: UserId,
+) -> DecisionResult {
+    state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
+    let client = ClientId::derive(&external_id);
+    if let Some(origin) = state.clients.origin(client) {
+        if origin.kind == kind && origin.label == label {
+            return Ok(Events::default());
+        }
+        return ErrorCode::ExternalIdConflict
+            .refuse(reasons::client_external_id_taken(&external_id));
+    }
+    // The ID is predictable, so a compromised server could have opened a house account for it.
+    if let Some(existing) = state.account_kind(client).filter(|existing| *existing != kind) {
+        let reason = reasons::account_kind_mismatch(client, existing.name(), kind.name());
+        return ErrorCode::AccountState.refuse(reason);
+    }
+    let created = ClientCreated { client, external_id, kind, label: label.clone() };
+    let events = Events::one(Stream::Clients, ClientEvent::from(created));
+    let Some(label) = label else { return Ok(events) };
+    let changed = LabelChanged { labeled: LabelTarget::Client(client), label, proposal: None };
+    Ok(events.and(labels::decide(state, changed)?))
 }
 
 fn rules(policy: &Policy) -> Option<&ClientRules> {

@@ -33,7 +33,7 @@ pub(super) fn record_halt(state: &State, signed: SignedHalt) -> DecisionResult {
 fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     match scope {
         FreezeScope::Wallet(id) => state.active_wallet(*id).map(drop),
-        FreezeScope::Client(id) if state.account_holders.contains_key(id) => Ok(()),
+        FreezeScope::Client(id) if state.account_kind(*id).is_some() => Ok(()),
         FreezeScope::Client(id) => {
             ErrorCode::AccountState.refuse(reasons::client_has_no_account(*id))
         }

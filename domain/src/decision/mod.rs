@@ -188,6 +188,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
+        C::CreateClient { external_id, kind, label, user } => {
+            clients::create(state, external_id, kind, label, user)
+        }
         C::OpenAccount { account, client, asset, kind, user } => {
             accounts::open_account(state, account, client, asset, kind, user)
         }

@@ -160,6 +160,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
     let ledgers = vec![
+        crate::client_creation::created(),
         crate::planned_wallets::abandoned(),
         crate::subsidies::subsidized(false),
         crate::orders::signed_on_request(),

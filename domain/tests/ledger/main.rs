@@ -29,6 +29,7 @@ mod bulk_approval;
 mod calls;
 mod cancellations;
 mod ceremony;
+mod client_creation;
 mod clients;
 mod cosigners;
 mod custody;

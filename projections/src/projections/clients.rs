@@ -18,12 +18,15 @@ pub static CLIENTS: Projection = Projection {
     owner: Some(Owner::Client),
     columns: &[
         Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
+        Column::text("external_id", "user-17", "The client's ID in the institution's own systems. Empty if it was created with its first account.")
+            .filterable()
+            .optional(),
         Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
-        Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
+        Column::time("created_at", "When the client was created.").found_by(Lookup::Days),
         Column::one_of(
             "kind",
             ACCOUNT_KINDS,
-            "The kind of all its accounts. `house`: this ID is the institution itself. Empty if it has no account.",
+            "The kind of all its accounts. `house`: this ID is the institution itself. Empty until it is created or has an account.",
         )
         .filterable()
         .optional(),
@@ -59,6 +62,8 @@ pub static CLIENTS: Projection = Projection {
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = logged.event {
         (opened.client, json!({ "kind": opened.kind }))
+    } else if let Event::Client(ClientEvent::ClientCreated(created)) = logged.event {
+        (created.client, json!({ "external_id": created.external_id, "kind": created.kind }))
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = logged.event {
         (set.client, status_columns(&set.status))
     } else if let Some((LabelTarget::Client(client), label)) = logged.new_label() {

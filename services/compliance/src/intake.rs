@@ -179,7 +179,7 @@ impl Intake {
 
     /// Refuses a client who has no account, or has left.
     async fn require_client(&self, client: ClientId) -> Result<(), ApiError> {
-        let exists = || self.custody.read(|state| state.account_holders.contains_key(&client));
+        let exists = || self.custody.read(|state| state.account_kind(client).is_some());
         if !exists() {
             // The custody server may have opened the client a moment ago.
             let is_current =

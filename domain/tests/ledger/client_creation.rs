@@ -1,0 +1,43 @@
+//! Tests clients that are created under an external ID.
+
+use crate::{commands::*, ledger::*, names::*};
+use strongroom_domain::{
+    AccountId, ClientId, Command, ErrorCode, account::AccountKind, labels::LabelTarget,
+};
+use uuid::Uuid;
+
+const ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xf8));
+
+fn create(kind: AccountKind, name: &str) -> Command {
+    let external_id = label("user-17");
+    Command::CreateClient { external_id, kind, label: Some(label(name)), user: INITIATOR }
+}
+
+fn client() -> ClientId {
+    ClientId::derive(&label("user-17"))
+}
+
+/// A ledger with a client that has no accounts.
+pub(crate) fn created() -> TestLedger {
+    let mut ledger = TestLedger::initialized();
+    ledger.run(create(AccountKind::Client, "Example"));
+    ledger
+}
+
+#[test]
+fn only_the_original_request_can_be_repeated() {
+    let mut ledger = created();
+    let labeled = LabelTarget::Client(client());
+    ledger.run(Command::ChangeLabel { labeled, label: label("Renamed"), user: INITIATOR });
+    assert!(ledger.execute(create(AccountKind::Client, "Example")).unwrap().is_empty());
+    ledger.refused(create(AccountKind::Client, "Renamed"), ErrorCode::ExternalIdConflict);
+    ledger.refused(create(AccountKind::House, "Example"), ErrorCode::ExternalIdConflict);
+}
+
+#[test]
+fn a_clients_kind_is_fixed_by_its_creation_or_an_earlier_account() {
+    created().refused(open_house_account(ACCOUNT, client(), LTC), ErrorCode::AccountState);
+    let mut ledger = TestLedger::initialized();
+    ledger.run(open_house_account(ACCOUNT, client(), LTC));
+    ledger.refused(create(AccountKind::Client, "Example"), ErrorCode::AccountState);
+}

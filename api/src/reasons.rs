@@ -32,6 +32,9 @@ define_reasons! {
     token_not_admissible(asset: Asset) = "the token {asset} can't be admitted";
 
     // Wallets.
+    wallet_has_only_omnibus_address(wallet: WalletId) =
+        "wallet {wallet} has only an omnibus address, because its key is not an MPC key",
+        next "Use a wallet with an MPC key, or dedicate this one to an account with `account_id`";
     wallet_not_yet_active(wallet: WalletId) =
         "wallet {wallet} is not active yet, because its key is pending approval or being generated",
         next "Have its approval request approved, and wait until its `state` is `active`";

@@ -65,7 +65,7 @@ impl WalletNew {
         // After an interruption, at worst an empty account is left over.
         let request = json!({ "asset": network.native_asset(), "kind": self.kind.get() });
         let account: AccountId = field(&server.post("/accounts", &request).await?, "/account")?;
-        let request = json!({ "account": account });
+        let request = json!({ "account_id": account });
         let given = server.post(&format!("/wallets/{wallet}/addresses"), &request).await?;
         let address: Address = field(&given, "/address")?;
         stdout.json(&json!({ "wallet": wallet, "account": account, "address": address }))?;

@@ -177,11 +177,10 @@ fn date_of(id: Uuid) -> Timestamp {
 }
 
 impl AccountId {
-    /// Derives the ID of the client's account in `token`, which the first deposit opens
-    /// automatically.
+    /// Derives the ID of the client's account in `asset`, which is opened on first use.
     #[must_use]
-    pub fn derive(client: ClientId, token: crate::Asset) -> Self {
-        Self(derived("strongroom/account/v1", &[&client.to_string(), &token.to_string()]))
+    pub fn derive(client: ClientId, asset: crate::Asset) -> Self {
+        Self(derived("strongroom/account/v1", &[&client.to_string(), &asset.to_string()]))
     }
 
     /// Derives the ID of the restricted account that receives a deposit held by compliance.

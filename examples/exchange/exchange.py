@@ -43,7 +43,7 @@ def sign_up(number):
     accounts = {sells: first["account"], buys: second["account"]}
     addresses = {}
     for asset, account in accounts.items():
-        addresses[asset] = custody(f"/wallets/{config['assets'][asset]['wallet']}/addresses", {"account": account})["address"]
+        addresses[asset] = custody(f"/wallets/{config['assets'][asset]['wallet']}/addresses", {"account_id": account})["address"]
     return Client(first["client"], accounts, addresses, sells, buys)
 
 

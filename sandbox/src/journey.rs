@@ -232,7 +232,7 @@ impl Desk {
     /// Creates an address of this account.
     fn address(&self, wallet: &str, account: &str, network: Network) -> String {
         let path = format!("/wallets/{wallet}/addresses");
-        let mut request = json!({"account": account});
+        let mut request = json!({"account_id": account});
         if network == LightningNetwork::NETWORK {
             // This invoice is never paid.
             request["amount"] = json!("1000");
@@ -243,7 +243,7 @@ impl Desk {
     /// Requests an invoice for a deposit on Lightning.
     pub fn invoice(&self, to: &Custody, amount: u128) -> String {
         let path = format!("/wallets/{}/addresses", to.wallet);
-        let request = json!({"account": to.account, "amount": amount.to_string()});
+        let request = json!({"account_id": to.account, "amount": amount.to_string()});
         text(&self.initiator().post(&path, &request).ok(), "invoice")
     }
 

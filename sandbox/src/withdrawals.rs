@@ -320,7 +320,7 @@ pub fn raise_limit(strongroom: &mut Deployment, requests_per_second: u32) {
 pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count: usize) {
     let client = strongroom.desk.initiator();
     let path = format!("/wallets/{}/addresses", custody.wallet);
-    let request = json!({"account": custody.account});
+    let request = json!({"account_id": custody.account});
     let addresses: Vec<_> =
         (0..count).map(|_| text(&client.post(&path, &request).ok(), "address")).collect();
     let node = strongroom.networks.utxo(custody.network);

@@ -98,9 +98,9 @@ impl Application {
             .await
     }
 
-    /// Returns the client's oldest unrestricted account in the network's native asset, opening one
-    /// if necessary. A request that is retried after a crash finds the one that it opened.
-    async fn native_account(
+    /// Returns the client's account in the network's native asset: the one with the derived ID, or
+    /// else its oldest unrestricted one. Opens the former if there is neither.
+    pub(super) async fn native_account(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
@@ -108,6 +108,10 @@ impl Application {
         network: Network,
     ) -> Result<AccountId, ApiError> {
         let asset = network.native_asset();
+        let derived = AccountId::derive(client, asset);
+        if self.client_of(derived).is_some() {
+            return Ok(derived);
+        }
         let mut filter = Filter::equals("client", client);
         filter.cells.push(("asset", asset.to_string().into()));
         let page = Page::oldest(MAX_ACCOUNTS_SEARCHED);
@@ -119,12 +123,12 @@ impl Application {
         if let Some(account) = existing {
             return Ok(account);
         }
-        let account = AccountId(Uuid::now_v7());
         let kind =
             self.bus().read(|state| state.account_kind(client)).unwrap_or(AccountKind::Client);
-        let open = Command::OpenAccount { account, client, asset, kind, user: caller.user };
+        let open =
+            Command::OpenAccount { account: derived, client, asset, kind, user: caller.user };
         self.execute(caller, idempotency.part("account"), open, Value::Null).await?;
-        Ok(account)
+        Ok(derived)
     }
 }
 

@@ -11,6 +11,7 @@ use strongroom_domain::{
     account::{AccountKind, NameRequested},
     check_label, default_participants,
     governance::Role,
+    has_one_address,
     key::{CeremonyPlan, Protocol},
     labels::LabelTarget,
     majority, next_path, node_headroom,
@@ -63,7 +64,12 @@ pub(super) fn operations() -> Vec<Operation> {
             .step_up()
             .status(201),
         post("derive_address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
-            .says("Creates an address at which a client can deposit.", "")
+            .says(
+                "Creates an address at which a client can deposit.",
+                "Send `client_id` or `account_id`. With `client_id`, the client's account in the \
+                 network's native asset is opened on first use, and only a house client can get \
+                 the wallet's omnibus address.",
+            )
             .roles(&[Role::Initiator])
             .for_one_client()
             .status(201),
@@ -188,12 +194,23 @@ struct CreateWallet {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct DeriveAddress {
-    /// The account to which deposits at the address will belong.
-    #[schema(value_type = Uuid)]
-    account: AccountId,
+    /// The client to whom deposits at the address will belong.
+    #[schema(value_type = Option<Uuid>)]
+    client_id: Option<ClientId>,
+    /// Instead of `client_id`: the account to which deposits will belong. It gets the wallet's next address, even if
+    /// that is the omnibus address.
+    #[schema(value_type = Option<Uuid>)]
+    account_id: Option<AccountId>,
     /// On Lightning: how many satoshis the client wants to pay in. The response has an invoice for them.
     #[schema(value_type = Option<String>)]
     amount: Option<Amount>,
+}
+
+/// The owner that a request for an address names.
+#[derive(Clone, Copy)]
+enum AddressOwner {
+    Client(ClientId),
+    Account(AccountId),
 }
 
 impl Application {
@@ -270,7 +287,20 @@ impl Application {
     ) -> Result<views::AddressGiven, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
-        self.require_account(&caller, request.account)?;
+        let owner = match (request.client_id, request.account_id) {
+            (Some(client), None) => {
+                self.require_known_client(&caller, client)?;
+                AddressOwner::Client(client)
+            }
+            (None, Some(account)) => {
+                self.require_account(&caller, account)?;
+                AddressOwner::Account(account)
+            }
+            (Some(_), Some(_)) | (None, None) => {
+                let reason = "send either `client_id` or `account_id`, to say who gets the address";
+                return Err(ApiError::Malformed(reason.to_owned()));
+            }
+        };
         let network = self.bus().read(|state| state.network_of(wallet));
         let has_node = network.is_some_and(Network::has_own_node);
         let amount = request.amount.filter(|amount| !amount.is_zero());
@@ -279,7 +309,7 @@ impl Application {
                            for an invoice, and not for an address on a chain";
             return Err(ApiError::Malformed(reason.to_owned()));
         }
-        let given = self.give_address(&caller, idempotency, wallet, &request, has_node).await?;
+        let given = self.give_address(&caller, idempotency, wallet, owner, has_node).await?;
         match network.zip(amount) {
             Some((network, amount)) => self.invoice(wallet, network, amount, given).await,
             None => Ok(given),
@@ -291,15 +321,20 @@ impl Application {
         caller: &Caller,
         idempotency: IdempotentRequest,
         wallet: WalletId,
-        request: &DeriveAddress,
+        owner: AddressOwner,
         has_node: bool,
     ) -> Result<views::AddressGiven, ApiError> {
         let _turn = self.0.deriving.lock().await;
+        let account = match owner {
+            AddressOwner::Account(account) => account,
+            AddressOwner::Client(client) => {
+                self.prepare_for_client(caller, idempotency.clone(), wallet, client).await?
+            }
+        };
         // One address is enough at our own node, because it can have many invoices.
-        let existing_path =
-            if has_node { self.path_of(wallet, request.account).await? } else { None };
+        let existing_path = if has_node { self.path_of(wallet, account).await? } else { None };
         let (address, path, full_path) = self.next_address(wallet, existing_path)?;
-        let account = Some(request.account);
+        let account = Some(account);
         let beyond_gap = self.is_beyond_gap(wallet).await?;
         let response = json!({
             "wallet": wallet, "address": address, "path": path.to_string(), "account": account,
@@ -308,6 +343,68 @@ impl Application {
         let derived = AddressDerived { address, path, account };
         let command = Command::DeriveAddress { wallet, derived };
         self.respond(caller, idempotency, command, response).await
+    }
+
+    /// Returns the client's account for deposits to the wallet, and opens it on first use. If the wallet's next address
+    /// is its omnibus address, a house account gets that first. A request that is repeated after a crash skips the
+    /// steps that are done.
+    async fn prepare_for_client(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        wallet: WalletId,
+        client: ClientId,
+    ) -> Result<AccountId, ApiError> {
+        // Refuses an unusable wallet before anything is opened.
+        let (address, path, _) = self.next_address(wallet, None)?;
+        let (network, is_single, kind) = self.bus().read(|state| {
+            let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
+            let active_wallet = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
+            let is_single = has_one_address(state, active_wallet)?;
+            Ok::<_, ApiError>((active_wallet.network, is_single, state.account_kind(client)))
+        })?;
+        if path == AddressPath::OMNIBUS && kind != Some(AccountKind::House) {
+            if is_single {
+                let reason = reasons::wallet_has_only_omnibus_address(wallet);
+                return Err(Refusal::new(ErrorCode::WalletSingleAddress, reason).into());
+            }
+            let part = idempotency.clone().part("omnibus");
+            let account = Some(self.omnibus_owner(caller, part.clone(), network).await?);
+            let derived = AddressDerived { address, path, account };
+            self.execute(caller, part, Command::DeriveAddress { wallet, derived }, Value::Null)
+                .await?;
+        }
+        self.native_account(caller, idempotency, client, network).await
+    }
+
+    /// Returns the house account that gets an omnibus address by default: the network's gas station, or else the
+    /// account of a house client that is created on first use.
+    async fn omnibus_owner(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        network: Network,
+    ) -> Result<AccountId, ApiError> {
+        let gas_station = self.bus().read(|state| {
+            let id = state.governance.in_force().ok()?.policy.gas_station.get(&network)?.account;
+            let kind = state.accounts.get(&id)?.active().ok()?.kind;
+            // A Lightning node's omnibus address can belong to no other account.
+            (kind == AccountKind::House || network.has_own_node()).then_some(id)
+        });
+        if let Some(account) = gas_station {
+            return Ok(account);
+        }
+        let external_id = Label::default_house_client();
+        let house = ClientId::derive(&external_id);
+        let label = Some(external_id.clone());
+        let create = Command::CreateClient {
+            external_id,
+            kind: AccountKind::House,
+            label,
+            user: caller.user,
+        };
+        self.execute(caller, idempotency.clone().part("client"), create, Value::Null).await?;
+        self.native_account(caller, idempotency, house, network).await
     }
 
     /// Has the wallet's own node make an invoice for the address. The log has the address already.

@@ -1,8 +1,8 @@
 //! Rules for client accounts: opening one, the assets it may hold, and where its funds may go.
 //!
-//! An account is what we owe one client in one asset. An account in a native asset has a random ID.
-//! An account in a token has an ID derived from the client and the asset, so that a token deposit
-//! can find or open it.
+//! An account is what we owe one client in one asset. Its ID is derived from the client and the
+//! asset, so that a token deposit or a request for an address can find or open it. Further accounts
+//! in a native asset have random IDs.
 //!
 //! All accounts of a client ID have the same [`AccountKind`]. Otherwise a client could verify one
 //! balance in a proof of reserves while another is hidden in a house account.
@@ -56,7 +56,7 @@ fn open_as(
             return ErrorCode::AccountState
                 .refuse(reasons::token_account_id_mismatch(asset, expected_id.to_string()));
         }
-    } else if crate::id::is_derived(id.0) {
+    } else if crate::id::is_derived(id.0) && id != AccountId::derive(client, asset) {
         // Otherwise this account could take the ID of a token account, whose deposits would then be
         // credited in the native asset.
         return ErrorCode::AccountState.refuse(reasons::account_id_reserved_for_tokens());

@@ -32,6 +32,11 @@ impl Label {
         &self.0
     }
 
+    /// Returns the external ID of the house client that owns omnibus addresses by default.
+    pub fn default_house_client() -> Self {
+        Self("strongroom-house".to_owned())
+    }
+
     /// Returns the label that approvers see for an account's own address in a rotated wallet's
     /// successor, which has no allowlist entry.
     pub(crate) fn successor_address() -> Self {

@@ -9,7 +9,7 @@ crate::define_reasons! {
     token_account_id_mismatch(asset: Asset, expected_id: String) =
         "the client's {asset} account must have the ID {expected_id}";
     account_id_reserved_for_tokens() =
-        "version 8 UUIDs are reserved for token accounts",
+        "version 8 UUIDs are reserved for IDs that are derived from the client and the asset",
         next "Use a random UUID";
     account_limit_reached(client: ClientId, limit: u32) =
         "client {client} has reached the limit of {limit} accounts";

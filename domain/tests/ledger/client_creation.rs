@@ -41,3 +41,12 @@ fn a_clients_kind_is_fixed_by_its_creation_or_an_earlier_account() {
     ledger.run(open_house_account(ACCOUNT, client(), LTC));
     ledger.refused(create(AccountKind::Client, "Example"), ErrorCode::AccountState);
 }
+
+#[test]
+fn a_native_account_can_have_only_its_own_derived_id() {
+    let mut ledger = created();
+    let account = AccountId::derive(client(), LTC);
+    ledger.refused(open_account(account, CLIENT, LTC), ErrorCode::AccountState);
+    ledger.refused(open_account(account, client(), ETH), ErrorCode::AccountState);
+    ledger.run(open_account(account, client(), LTC));
+}

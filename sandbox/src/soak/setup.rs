@@ -147,7 +147,7 @@ fn wallet(strongroom: &Deployment, network: Network, key: String) -> Custody {
     let request = json!({"network": network.name(), "key": key});
     let wallet = text(&client.post("/wallets", &request).ok(), "wallet");
     let path = format!("/wallets/{wallet}/addresses");
-    let address = text(&client.post(&path, &json!({"account": account})).ok(), "address");
+    let address = text(&client.post(&path, &json!({"account_id": account})).ok(), "address");
     Custody { network, key, wallet, account, address }
 }
 

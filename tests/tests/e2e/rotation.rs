@@ -97,7 +97,7 @@ pub(super) fn rotate_to(
     let behind = &wallet["wallet"]["left_behind"][network.native_asset().to_string()];
     let behind = behind.as_str().unwrap_or("0");
     assert_eq!(behind, left.to_string(), "users can read what stays behind");
-    let address = json!({"account": custody.account});
+    let address = json!({"account_id": custody.account});
     let derive = format!("/wallets/{}/addresses", custody.wallet);
     let refused = client.post(&derive, &address);
     assert_eq!(refused.refused(), "wallet_rotated");

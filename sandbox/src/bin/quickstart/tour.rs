@@ -208,7 +208,7 @@ fn try_lightning(strongroom: &Deployment, custody: &Custody) {
     println!(
         "      curl {}/api/v1/wallets/{}/addresses -H \"Authorization: Bearer $(cat {token})\" \\\n        \
          -H \"Idempotency-Key: $(date +%s)\" -H 'Content-Type: application/json' \\\n        \
-         -d '{{\"account\":\"{}\",\"amount\":\"5000\"}}'",
+         -d '{{\"account_id\":\"{}\",\"amount\":\"5000\"}}'",
         strongroom.server.url(),
         custody.wallet,
         custody.account

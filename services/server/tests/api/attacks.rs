@@ -203,7 +203,7 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     // Not even with the Idempotency-Key of the other client's request.
     server.post(&token, "/transactions", "p", &pay).await.is_problem(404, "not-found");
     let derive = format!("/wallets/{}/addresses", home.wallet);
-    let body = json!({ "account": other });
+    let body = json!({ "account_id": other });
     server.post(&token, &derive, "d", &body).await.is_problem(404, "not-found");
     let open = json!({ "asset": "litecoin-regtest/ltc" });
     server.post(&token, "/accounts", "o", &open).await.is_problem(403, "refused/role_missing");

@@ -167,7 +167,7 @@ async fn a_repeated_derivation_gives_the_same_address() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let path = format!("/wallets/{}/addresses", home.wallet);
-    let body = json!({ "account": home.account });
+    let body = json!({ "account_id": home.account });
     let first = server.post(&ian, &path, "a", &body).await;
     assert_eq!(first.body["path"], "0/1", "{first:?}");
     let second = server.post(&ian, &path, "b", &body).await;

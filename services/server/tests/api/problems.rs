@@ -107,7 +107,7 @@ async fn a_refusal_contains_the_rules_id() {
     let account =
         server.post(&ian, "/accounts", "7", &json!({ "asset": "ethereum-dev/eth" })).await;
     let path = format!("/wallets/{}/addresses", wallet.text("wallet"));
-    let body = json!({ "account": account.body["account"] });
+    let body = json!({ "account_id": account.body["account"] });
     let first = server.post(&ian, &path, "8", &body).await;
     assert!(first.text("address").starts_with("0x"), "{first:?}");
     let second = server.post(&ian, &path, "9", &body).await;

@@ -99,13 +99,13 @@ async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     let other = server.post(&ian, "/accounts", "3", &ether).await;
     // The owner takes the only address of the HSM key.
     let path = format!("/wallets/{wallet}/addresses");
-    server.post(&ian, &path, "4", &json!({ "account": owner.text("account") })).await;
+    server.post(&ian, &path, "4", &json!({ "account_id": owner.text("account") })).await;
 
     let out = home.path("limited.token");
     let grant = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let scope = ["--client", &other.text("client"), "--out", out.to_str().unwrap()];
     home.say_token("issue", &[grant, scope].concat()).unwrap();
-    let body = json!({ "account": other.text("account") });
+    let body = json!({ "account_id": other.text("account") });
     for (name, may_read_label) in [("ian", true), ("limited", false)] {
         let refused = server.post(&home.token(name), &path, name, &body).await;
         refused.is_problem(422, "refused/wallet_single_address");

@@ -43,9 +43,40 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     assert_eq!(wallet.body["wallet"]["state"], "pending_approval");
     assert_eq!(wallet.body["wallet"]["label"], "Hot");
     assert_eq!(wallet.body["wallet"]["proposal"], created.text("proposal"));
-    let body = json!({ "account": home.account });
+    let body = json!({ "account_id": home.account });
     let early = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
     assert_eq!(early.body["reason"]["code"], "wallet_not_yet_active");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = json!({ "external_id": "user-17" });
+    let client = server.post(&ian, "/clients", "c1", &body).await.text("client");
+    assert_eq!(server.post(&ian, "/clients", "c2", &body).await.text("client"), client);
+    let house = json!({ "external_id": "user-17", "kind": "house" });
+    let conflict = server.post(&ian, "/clients", "c3", &house).await;
+    conflict.is_problem(422, "refused/external_id_conflict");
+    let found = server.get(&ian, "/clients?external_id=user-17").await;
+    assert_eq!(found.body["data"][0]["client"], client);
+
+    let body = json!({ "network": "litecoin-regtest", "key": home.free_key });
+    let wallet = server.post(&ian, "/wallets", "w1", &body).await.text("wallet");
+    let path = format!("/wallets/{wallet}/addresses");
+    let owner = json!({ "client_id": client });
+    let first = server.post(&ian, &path, "a1", &owner).await;
+    let second = server.post(&ian, &path, "a2", &owner).await;
+    assert_eq!([first.text("path"), second.text("path")], ["0/1", "0/2"]);
+    assert_eq!(first.text("account"), second.text("account"));
+    server.post(&ian, &path, "a3", &json!({})).await.is_problem(400, "malformed");
+
+    let body = json!({ "network": "ethereum-dev", "key": home.hsm_key });
+    let wallet = server.post(&ian, "/wallets", "w2", &body).await.text("wallet");
+    let refused = server.post(&ian, &format!("/wallets/{wallet}/addresses"), "a4", &owner).await;
+    refused.is_problem(422, "refused/wallet_single_address");
     server.stop().await;
 }
 
@@ -197,7 +228,7 @@ async fn an_address_beyond_the_gap_is_given_out_and_marked() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
-    let body = json!({ "account": home.account });
+    let body = json!({ "account_id": home.account });
     let path = format!("/wallets/{}/addresses", home.wallet);
     for number in 1..=21 {
         let given = server.post(&ian, &path, &format!("a{number}"), &body).await;
@@ -221,7 +252,7 @@ async fn only_lightning_wallets_have_invoices_and_a_node() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let path = format!("/wallets/{}", home.wallet);
-    let body = json!({ "account": home.account, "amount": "1000" });
+    let body = json!({ "account_id": home.account, "amount": "1000" });
     let refused = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
     refused.is_problem(400, "malformed");
     server.get(&ian, &format!("{path}/node")).await.is_problem(404, "not-found");

@@ -164,7 +164,7 @@ error_codes! {
     PaymentRequest = "payment_request",
     /// The id isn't derived from the order's external ID and date.
     ExternalIdInvalid = "external_id_invalid",
-    /// The external ID was already used for a different request.
+    /// Another order or client has this external ID.
     ExternalIdConflict = "external_id_conflict",
     /// The book transfer doesn't balance or names too many accounts, or the policy disables book
     /// transfers.

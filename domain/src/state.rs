@@ -426,7 +426,8 @@ impl State {
         self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
     }
 
-    /// Returns the kind of all the client's accounts, or `None` if it has no account yet.
+    /// Returns the kind of all the client's accounts, or `None` if it was never created and has no
+    /// account.
     pub fn account_kind(&self, client: ClientId) -> Option<AccountKind> {
         if self.house_clients.contains(&client) {
             return Some(AccountKind::House);

@@ -177,7 +177,7 @@ impl Intake {
         done.await.map_err(|error| ApiError::Unavailable(error.to_string()))?
     }
 
-    /// Refuses a client who has no account, or has left.
+    /// Refuses a client who is unknown, or has left.
     async fn require_client(&self, client: ClientId) -> Result<(), ApiError> {
         let exists = || self.custody.read(|state| state.account_kind(client).is_some());
         if !exists() {

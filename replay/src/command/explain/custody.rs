@@ -400,6 +400,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
 fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<String> {
     let confirms = |signer: SignerId| format!("Signer {signer} confirmed with its signature that");
     let share = |epoch| format!("its share of epoch {epoch} of key {id}");
+    let failure = |what: &str, reason| format!("Key {id} {what}: {}.", narrator.reason(reason));
     let signed_proof = "signed a proof of possession with";
     Some(match event {
         KeyEvent::CeremonyRequested(_) => format!("Key {id} was requested."),
@@ -408,9 +409,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
         KeyEvent::Confirmed(confirmed) => {
             format!("{} it computed key {id}.", confirms(confirmed.signer))
         }
-        KeyEvent::CeremonyFailed(failed) => {
-            format!("Key {id} was not created: {}.", narrator.reason(&failed.reason))
-        }
+        KeyEvent::CeremonyFailed(failed) => failure("was not created", &failed.reason),
         KeyEvent::Activated(activated) => {
             format!("Key {id} was created. Its public key is {}.", activated.public_key)
         }
@@ -421,9 +420,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Cosigner {} of key {id} {signed_proof} its own key.", proven.place)
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
-        KeyEvent::WalletAbandoned(abandoned) => {
-            format!("Key {id} got no wallet: {}.", narrator.reason(&abandoned.reason))
-        }
+        KeyEvent::WalletAbandoned(plan) => failure("got no wallet", &plan.reason),
         KeyEvent::ChangeRequested(requested) => {
             let initiator = narrator.user(requested.initiator);
             format!("{initiator} requested new shares of key {id}, as epoch {}.", requested.epoch)

@@ -33,7 +33,12 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let body = json!({ "network": "litecoin-regtest", "label": "Hot" });
+    let mut body = json!({ "network": "litecoin-regtest", "label": "Hot" });
+    // This log has only two signers.
+    let refused = server.post(&ian, "/wallets", "default", &body).await;
+    assert_eq!(refused.body["reason"]["code"], "default_key_lacks_signers");
+    let key = server.get(&ian, &format!("/keys/{}", home.free_key)).await;
+    body["participants"] = key.body["participants"].clone();
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
     server.stop().await;

@@ -2,6 +2,7 @@
 //! projections. HTTP is in the layers above.
 
 mod approvals;
+mod assets;
 mod bulk_approval;
 mod calls;
 mod clients;
@@ -82,6 +83,7 @@ use crate::{
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
+        assets::operations(),
         bulk_approval::operations(),
         clients::operations(),
         compliance::operations(),

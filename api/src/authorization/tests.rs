@@ -276,6 +276,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "preview_transfer",
         "read_account",
         "read_accounts",
+        "read_assets",
         "read_deposits",
         "read_me",
         "read_postings",

@@ -1,0 +1,85 @@
+//! The assets that the policy admits, with the decimals that callers need to convert amounts.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{ApiError, Application, Call, Operation, operation::get};
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    vec![
+        get("read_assets", "/api/v1/assets", |application, _: Call| async move {
+            admitted_assets(&application)
+        })
+        .says(
+            "Lists the assets that the policy admits.",
+            "These are the native assets of its networks, and its tokens and NFT collections.",
+        )
+        .for_one_client(),
+    ]
+}
+
+/// A native asset, a token or an NFT collection.
+#[derive(Serialize, ToSchema)]
+struct AdmittedAsset {
+    /// The asset's name in requests and responses.
+    #[schema(example = "litecoin-regtest/ltc")]
+    #[serde(rename = "asset")]
+    name: String,
+    /// The network that the asset exists on.
+    #[schema(example = "litecoin-regtest")]
+    network: String,
+    /// The ticker, in uppercase.
+    #[schema(example = "LTC")]
+    symbol: String,
+    /// The number of decimal places: one whole unit is 10 to this power in base units.
+    #[schema(example = 8)]
+    decimals: u8,
+    /// A token's standard and contract, as in CAIP-19. Null for a native asset.
+    #[schema(example = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359")]
+    token_id: Option<String>,
+}
+
+/// All admitted assets, on a single page.
+#[derive(Serialize, ToSchema)]
+struct AssetList {
+    /// Always `list`.
+    #[schema(example = "list")]
+    object: String,
+    /// The native assets, followed by the tokens.
+    data: Vec<AdmittedAsset>,
+    /// Always false.
+    #[schema(example = false)]
+    has_more: bool,
+    /// Always null, because this list takes no cursor.
+    #[schema(example = "MTIwMA")]
+    next_cursor: Option<String>,
+}
+
+fn admitted_assets(application: &Application) -> Result<AssetList, ApiError> {
+    application.bus().read(|state| {
+        let policy = &state.governance.in_force()?.policy;
+        // A payment channel network shares its native asset with the underlying chain.
+        let natives: BTreeSet<_> =
+            policy.confirmations.keys().map(|network| network.native_asset()).collect();
+        let natives = natives.into_iter().map(|asset| (asset, asset.network().decimals(), None));
+        let tokens = policy.tokens.0.iter();
+        let tokens =
+            tokens.map(|(asset, token)| (*asset, token.decimals, Some(token.id.to_string())));
+        let data = natives.chain(tokens).map(|(asset, decimals, token_id)| AdmittedAsset {
+            name: asset.to_string(),
+            network: asset.network().to_string(),
+            symbol: asset.symbol(),
+            decimals,
+            token_id,
+        });
+        Ok(AssetList {
+            object: "list".to_owned(),
+            data: data.collect(),
+            has_more: false,
+            next_cursor: None,
+        })
+    })
+}

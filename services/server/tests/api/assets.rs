@@ -1,0 +1,20 @@
+//! The list of admitted assets.
+
+use serde_json::json;
+
+use crate::home::ServerHome;
+
+#[tokio::test]
+async fn the_native_asset_of_an_admitted_network_is_listed_with_its_decimals() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let list = server.get(&home.token("eve"), "/assets").await.body;
+    server.stop().await;
+    assert_eq!(list["object"], "list");
+    assert_eq!(list["has_more"], false);
+    let litecoin = json!({
+        "asset": "litecoin-regtest/ltc", "network": "litecoin-regtest", "symbol": "LTC",
+        "decimals": 8, "token_id": null,
+    });
+    assert!(list["data"].as_array().unwrap().contains(&litecoin), "{list}");
+}

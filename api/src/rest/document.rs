@@ -10,7 +10,8 @@ use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
 
 use super::{
-    ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows,
+    Audience, ProblemDocument, domain_schemas, examples, generators::for_generators, projections,
+    rows,
 };
 
 #[derive(OpenApi)]
@@ -32,7 +33,7 @@ use super::{
 )]
 pub(super) struct Frame;
 
-/// The document of all routes.
+/// The OpenAPI 3.1 document of all routes, whatever their [`Audience`]. It isn't published.
 pub fn document() -> &'static Value {
     static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
         let (_, frame) = &*super::DOCUMENTED;
@@ -60,6 +61,29 @@ pub fn document() -> &'static Value {
     &DOCUMENT
 }
 
+/// The OpenAPI 3.0.3 document of the operations that integrators need.
+pub fn public_document() -> &'static Value {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| published(Audience::Public));
+    &DOCUMENT
+}
+
+/// The OpenAPI 3.0.3 document of the operations for operators, officers and auditors.
+pub fn admin_document() -> &'static Value {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
+        let mut admin = published(Audience::Admin);
+        admin["info"]["title"] = "Strongroom admin".into();
+        admin
+    });
+    &DOCUMENT
+}
+
+fn published(audience: Audience) -> Value {
+    let mut published = for_generators(document());
+    audience.restrict(&mut published);
+    published.sort_all_objects();
+    published
+}
+
 /// Gives an operation the response for failures, because each can fail in the same ways.
 fn add_problem(operation: &mut Value) {
     // Progenitor takes `default` for a second response of an operation that succeeds.
@@ -83,10 +107,16 @@ pub(crate) fn has_type(schema: &Value, kind: &str) -> bool {
     declared == kind || declared.as_array().is_some_and(|kinds| kinds.contains(&kind.into()))
 }
 
-/// Returns this document, from which you can generate a client.
+/// Returns the public OpenAPI document, from which you can generate a client.
 #[utoipa::path(get, path = "/api/v1/openapi.json", tag = "system", security(()),
     responses((status = 200, description = "The OpenAPI 3.0 document.", body = Object)))]
 pub(super) async fn openapi() -> Json<&'static Value> {
-    static FOR_GENERATORS: LazyLock<Value> = LazyLock::new(|| for_generators(document()));
-    Json(&*FOR_GENERATORS)
+    Json(public_document())
+}
+
+/// Returns the OpenAPI document of the admin operations.
+#[utoipa::path(get, path = "/api/v1/openapi-admin.json", tag = "system", security(()),
+    responses((status = 200, description = "The OpenAPI 3.0 document.", body = Object)))]
+pub(super) async fn openapi_admin() -> Json<&'static Value> {
+    Json(admin_document())
 }

@@ -1,4 +1,5 @@
-//! Writes the OpenAPI document so that third-party generators understand it. `scripts/clients` tries two of them.
+//! Writes the OpenAPI document so that third-party generators understand it. `scripts/clients` and
+//! `scripts/validate-openapi` try them.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
 
@@ -18,6 +19,11 @@ const CLIENT_RECORD: &str = "#/components/schemas/ClientRecord";
 pub(super) fn for_generators(document: &Value) -> Value {
     let mut document = document.clone();
     document["openapi"] = "3.0.3".into();
+    // Version 3.0 has no license `identifier`.
+    document["info"]["license"] =
+        json!({ "name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0" });
+    document["servers"] =
+        json!([{ "url": "/", "description": "The host that serves this document." }]);
     // Without a verb, the function that reads a client would be called `Client`, like a part of the generated code.
     for read in values_mut(&mut document["paths"]).filter_map(|methods| methods.get_mut("get")) {
         let id = &mut read["operationId"];
@@ -34,7 +40,26 @@ pub(super) fn for_generators(document: &Value) -> Value {
         name_parts_of_variants(schemas);
     }
     simplify(&mut document);
+    let targets = document.clone();
+    add_types_to_nullable(&mut document, &targets);
     document
+}
+
+/// Gives each nullable reference the type of its target in `document`, because `nullable` is valid only beside `type`.
+fn add_types_to_nullable(value: &mut Value, document: &Value) {
+    if value["nullable"] == true && value.get("type").is_none() {
+        let pointer = value["allOf"][0]["$ref"].as_str().and_then(|path| path.strip_prefix('#'));
+        let target = pointer.and_then(|pointer| document.pointer(pointer)).unwrap_or(&*value);
+        // A choice between variants has no type of its own.
+        let kind = target.get("type").or_else(|| target.pointer("/oneOf/0/type")).cloned();
+        value["type"] = kind.unwrap_or_else(|| "object".into());
+    }
+    for item in value.as_array_mut().into_iter().flatten() {
+        add_types_to_nullable(item, document);
+    }
+    for field in values_mut(value) {
+        add_types_to_nullable(field, document);
+    }
 }
 
 /// Gives each object inside a variant a schema of its own. Otherwise openapi-python-client leaves the variant out.

@@ -1,5 +1,6 @@
 //! REST: all documented routes. The handlers only translate between HTTP and `application`.
 
+mod audience;
 pub mod authentication;
 mod body;
 mod document;
@@ -17,10 +18,11 @@ mod rows;
 mod sessions;
 pub mod system;
 
+pub use audience::Audience;
 pub use body::Id;
 pub(crate) use body::json;
-pub use document::document;
 pub(crate) use document::has_type;
+pub use document::{admin_document, document, public_document};
 pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument};
@@ -131,6 +133,7 @@ fn documented() -> OpenApiRouter<Shared> {
         .routes(routes!(system::resend_webhook_message))
         .routes(routes!(system::controls))
         .routes(routes!(document::openapi))
+        .routes(routes!(document::openapi_admin))
         .routes(routes!(system::healthz))
         .routes(routes!(system::readyz))
 }

@@ -78,7 +78,15 @@ static OTHERS: &[Other] = &[
     // These say nothing about custody: checkpoints and tiles are only hashes.
     ("read_health", PUBLIC.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
     ("read_readiness", PUBLIC, &[("GET", "/readyz")]),
-    ("read_openapi", PUBLIC, &[("GET", "/api/v1/openapi.json")]),
+    (
+        "read_openapi",
+        PUBLIC,
+        &[
+            ("GET", "/api/v1/openapi.json"),
+            ("GET", "/api/v1/openapi-admin.json"),
+            ("GET", "/reference"),
+        ],
+    ),
     (
         "open_page",
         PUBLIC.under_load(LoadShedding::BeforeOthers),

@@ -54,6 +54,7 @@ mod policy_change;
 mod policy_text;
 mod queue;
 mod receipts;
+mod reference;
 mod regulator;
 mod reserves;
 mod screenings;
@@ -141,6 +142,7 @@ static PAGES: &[PageRoute] = &[
     // All sections link to entries of the log.
     page("", "", "/receipts", || get(receipts::files)),
     page("", "", "/receipts/{position}", || get(receipts::entry)),
+    page("", "", "/reference", || get(reference::page)),
     page("", "", "/sign-in", || get(sign_in::sign_in)),
     page("", "", "/enroll", || get(sign_in::enroll)),
     page("", "", "/static/{name}", || get(assets::serve)),

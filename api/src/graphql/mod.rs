@@ -10,7 +10,7 @@ mod subscription;
 use std::sync::Arc;
 
 use async_graphql::{
-    Error, ErrorExtensions as _, Value as GraphqlValue,
+    Error, ErrorExtensions as _, SDLExportOptions, Value as GraphqlValue,
     dynamic::{Schema, SchemaError},
 };
 use async_graphql_axum::{GraphQLProtocol, GraphQLWebSocket};
@@ -69,6 +69,13 @@ pub fn graph(shared: &Shared, limits: &Limits, router: &Router) -> Result<Graph,
     let sign_in = Arc::clone(&shared.sign_in);
     let rates = Arc::clone(&shared.rates);
     Ok(Graph { schema, sign_in, rates, limiter, strangers })
+}
+
+/// Returns the schema in GraphQL's schema definition language (SDL).
+pub fn sdl() -> Result<String, SchemaError> {
+    let (schema, _) = schema::schema(document(), &Router::new());
+    let options = SDLExportOptions::new().sorted_fields().sorted_arguments();
+    Ok(schema.finish()?.sdl_with_options(options))
 }
 
 /// `POST /graphql`.

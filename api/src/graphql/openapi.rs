@@ -2,16 +2,68 @@
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
 
+use std::sync::LazyLock;
+
 use async_graphql::{
     Value as GraphqlValue,
-    dynamic::{FieldValue, TypeRef},
+    dynamic::{Enum, FieldValue, TypeRef},
 };
 use serde_json::{Map, Value};
 
-use crate::rest::{has_type, pascal_case};
+use crate::rest::{self, has_type, pascal_case};
 
 /// JSON of any form.
 pub(super) const JSON: &str = "JSON";
+
+/// The name and values of an enum for each fixed set of strings that a schema, a property or a parameter has. Those with
+/// the same values share an enum, which is named after the first. The values are spelled as in REST.
+static ENUMS: LazyLock<Vec<(String, Vec<&'static str>)>> = LazyLock::new(|| {
+    let document = rest::document();
+    let components = &document["components"];
+    let mut candidates = Vec::new();
+    for (owner, object) in fields(components, "schemas") {
+        candidates.push((owner.as_str(), "", object));
+        for (property, schema) in fields(object, "properties") {
+            candidates.push((owner.as_str(), property.as_str(), schema));
+        }
+    }
+    for (_, methods) in fields(document, "paths") {
+        for parameter in items(&methods["get"], "parameters") {
+            candidates.push(("", text(parameter, "name"), &parameter["schema"]));
+        }
+    }
+    let mut found: Vec<(String, Vec<&'static str>)> = Vec::new();
+    for (owner, property, schema) in candidates {
+        let values = enum_values(schema);
+        if values.is_empty() || !values.iter().copied().all(is_enum_value) {
+            continue;
+        }
+        let mut name = format!("{owner}{}", pascal_case(property));
+        if !property.is_empty() && components["schemas"].get(&name).is_some() {
+            name.push_str("Value");
+        }
+        if found.iter().all(|(taken, known)| *taken != name && *known != values) {
+            found.push((name, values));
+        }
+    }
+    found
+});
+
+/// All enums that [`output`] and [`input`] can name.
+pub(super) fn enums() -> impl Iterator<Item = Enum> {
+    ENUMS.iter().map(|(name, values)| Enum::new(name).items(values.iter().copied()))
+}
+
+fn enum_values(schema: &Value) -> Vec<&str> {
+    items(schema, "enum").filter_map(Value::as_str).collect()
+}
+
+/// Whether GraphQL's grammar allows the value in an enum. A set with a value such as `ml-dsa-44` remains a string.
+fn is_enum_value(value: &str) -> bool {
+    value.starts_with(|first: char| first.is_ascii_alphabetic())
+        && value.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+        && !["true", "false", "null"].contains(&value)
+}
 
 /// The type of a response or a property, which can be null.
 pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
@@ -24,6 +76,10 @@ pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
         items(schema, "oneOf").filter(|variant| !has_type(variant, "null")).collect();
     if let [variant] = variants.as_slice() {
         return output(document, variant);
+    }
+    let values = enum_values(schema);
+    if let Some((name, _)) = ENUMS.iter().find(|(_, known)| *known == values) {
+        return TypeRef::named(name);
     }
     let scalars = [
         ("string", TypeRef::STRING),
@@ -44,7 +100,8 @@ pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
 pub(super) fn input(document: &Value, schema: &Value) -> TypeRef {
     let kind = output(document, schema);
     let scalars = [TypeRef::STRING, TypeRef::INT, TypeRef::FLOAT, TypeRef::BOOLEAN];
-    if scalars.contains(&kind.type_name()) { kind } else { TypeRef::named(JSON) }
+    let is_enum = ENUMS.iter().any(|(name, _)| name == kind.type_name());
+    if is_enum || scalars.contains(&kind.type_name()) { kind } else { TypeRef::named(JSON) }
 }
 
 pub(super) fn not_null_if(is_required: bool, kind: TypeRef) -> TypeRef {

@@ -29,6 +29,7 @@ pub(super) fn schema(document: &Value, router: &Router) -> (SchemaBuilder, Vec<S
     let mut schema = Schema::build(query.type_name(), Some(mutation_name), Some(events_name))
         .register(Scalar::new(openapi::JSON).description("JSON of any form."));
     schema = schema.register(query).register(mutation).register(events);
+    schema = openapi::enums().fold(schema, SchemaBuilder::register);
     let components = document.get("components").unwrap_or(&Value::Null);
     for (name, described) in fields(components, "schemas") {
         if fields(described, "properties").next().is_some() {
@@ -127,6 +128,15 @@ mod tests {
         assert!(
             transactions.args.contains_key("state") && !transactions.args.contains_key("account")
         );
+    }
+
+    #[test]
+    fn a_column_with_fixed_values_is_an_enum_in_results_and_filters() {
+        let schema = generated();
+        let types = &schema.registry().types;
+        assert_eq!(types["Deposit"].field_by_name("state").unwrap().ty, "DepositState!");
+        let deposits = types["Query"].field_by_name("deposits").unwrap();
+        assert_eq!(deposits.args["state"].ty, "DepositState");
     }
 
     #[test]

@@ -203,11 +203,50 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
 }
 
 #[tokio::test]
+async fn the_examples_of_the_guide_work() {
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/integrate/graphql.md");
+    let guide = std::fs::read_to_string(guide).unwrap();
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let request = payment(home.account, home.wallet, 5000, &home.allowed);
+    server.post(&ian, "/transactions", "t", &request).await;
+    let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
+    let client = account.body["account"]["client"].as_str().unwrap();
+    let variables = json!({ "client": client, "labeled": format!("client-{client}"), "after": 1 });
+    let bearer = format!("Bearer {ian}");
+    let mut results = Vec::new();
+    for block in guide.split("```graphql\n").skip(1) {
+        let (query, _) = block.split_once("```").unwrap();
+        let payload = json!({ "query": query, "variables": variables });
+        let result = if query.starts_with("subscription") {
+            let mut socket = connect(&server).await;
+            send(&mut socket, json!({ "type": "connection_init", "payload": { "token": ian } }))
+                .await;
+            assert_eq!(next(&mut socket).await["type"], "connection_ack");
+            send(&mut socket, json!({ "id": "1", "type": "subscribe", "payload": payload })).await;
+            next(&mut socket).await["payload"].clone()
+        } else {
+            let headers = [("authorization", bearer.as_str())];
+            server.send("POST", "/graphql", &headers, payload.to_string()).await.body
+        };
+        assert!(result["errors"].is_null() && result["data"].is_object(), "{query}: {result}");
+        results.push(result["data"].clone());
+    }
+    server.stop().await;
+    let [overview, activity, labeled, followed] = results.as_slice() else { panic!("{results:?}") };
+    assert_eq!(overview["deposits"]["data"][0]["state"], "credited");
+    assert_eq!(activity["accounts"]["data"][0]["transactions"]["data"][0]["amount"], "5000");
+    assert_eq!(labeled["changeLabel"]["label"], "Example Ltd");
+    assert_eq!(followed["events"]["position"], 2);
+}
+
+#[tokio::test]
 async fn no_page_loads_a_script_from_elsewhere() {
     let home = ServerHome::new();
     let server = home.serve().await;
     assert_eq!(reqwest::get(format!("{}/graphiql", server.url)).await.unwrap().status(), 404);
-    for path in ["/", "/sign-in", "/enroll"] {
+    for path in ["/", "/sign-in", "/enroll", "/reference"] {
         let page = reqwest::get(format!("{}{path}", server.url)).await.unwrap();
         let policy = page.headers()["content-security-policy"].to_str().unwrap().to_owned();
         assert!(policy.starts_with("default-src 'none'; script-src 'self'"), "{path}: {policy}");

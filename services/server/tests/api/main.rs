@@ -5,10 +5,12 @@
 #![expect(clippy::indexing_slicing, reason = "missing JSON is null, and fails the assertion")]
 
 mod approvals;
+mod assets;
 mod attacks;
 mod auto_approvers;
 mod bulk_approval;
 mod columns;
+mod documents;
 mod graphql;
 mod hardening;
 mod home;

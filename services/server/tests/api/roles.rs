@@ -105,11 +105,12 @@ fn call(field: &Value) -> String {
     let needed = needed.filter(|argument| argument["type"]["kind"] == "NON_NULL");
     let arguments: Vec<_> = needed
         .map(|argument| {
-            let value = match argument["type"]["ofType"]["name"].as_str() {
+            let kind = &argument["type"]["ofType"];
+            let value = match kind["name"].as_str() {
                 Some("String") => format!("\"{ID}\""),
                 Some("Int") => "999999".to_owned(),
                 Some("Boolean") => "true".to_owned(),
-                Some(_) => "{}".to_owned(),
+                Some(_) => kind["enumValues"][0]["name"].as_str().unwrap_or("{}").to_owned(),
                 None => "[]".to_owned(),
             };
             format!("{}: {value}", argument["name"].as_str().unwrap())
@@ -126,8 +127,7 @@ async fn every_graphql_field_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let policy = Authorization::new(AuthorizationConfig::default(), permissions());
-    let type_fields =
-        "{ fields { name args { name type { kind ofType { name } } } type { kind } } }";
+    let type_fields = "{ fields { name args { name type { kind ofType { name enumValues { name } } } } type { kind } } }";
     let schema = format!("{{ __schema {{ queryType {type_fields} mutationType {type_fields} }} }}");
     let schema = server.graphql(&home.token("eve"), &schema).await;
     for (path, methods) in document()["paths"].as_object().unwrap() {
@@ -208,9 +208,7 @@ fn needs_no_key(path: &str) -> bool {
 async fn the_document_says_which_requests_accept_an_idempotency_key() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let document = server.send("GET", "/api/v1/openapi.json", &[], "").await;
-    assert_eq!(document.body["info"]["title"], "Strongroom");
-    for (path, methods) in document.body["paths"].as_object().unwrap() {
+    for (path, methods) in document()["paths"].as_object().unwrap() {
         let Some(post) = methods.get("post") else { continue };
         let parameters = post["parameters"].as_array().cloned().unwrap_or_default();
         let key = parameters.iter().find(|parameter| parameter["name"] == "Idempotency-Key");
@@ -225,25 +223,6 @@ async fn the_document_says_which_requests_accept_an_idempotency_key() {
         assert!(refused || is_read == key.is_some(), "{path}: {response:?}");
     }
     server.stop().await;
-}
-
-#[tokio::test]
-async fn generators_of_clients_can_read_the_document() {
-    let home = ServerHome::new();
-    let server = home.serve().await;
-    let document = server.send("GET", "/api/v1/openapi.json", &[], "").await.body;
-    server.stop().await;
-    assert_eq!(document["openapi"], "3.0.3");
-    let text = document.to_string();
-    for reference in text.split("\"$ref\":\"#").skip(1) {
-        let (pointer, _) = reference.split_once('"').unwrap();
-        assert!(document.pointer(pointer).is_some(), "{pointer} is missing");
-    }
-    for only_ours in ["{*", "\"null\"", "\"examples\":"] {
-        assert!(!text.contains(only_ours), "generators don't understand {only_ours}");
-    }
-    // `scripts/clients` reads this file in `make test-e2e`.
-    std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/openapi.json"), text).unwrap();
 }
 
 /// A revocation counts even while the server runs.

@@ -28,30 +28,30 @@ help:
 # Huge pages make rustc about 13% faster. `scripts/cargo` sets this too, for those who call it directly.
 export MALLOC_CONF = thp:always,metadata_thp:always
 
-QUICKSTART = $(or $(CARGO_TARGET_DIR),target)/debug/quickstart
+SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
 quick-start stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,bitcoin)
-	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(QUICKSTART) run $(if $(LIGHTNING),--lightning) \
+	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(SANDBOX) run $(if $(LIGHTNING),--lightning) \
 		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
 
 stop:
-	@if [ -x $(QUICKSTART) ]; then $(QUICKSTART) stop; else echo "No deployment is running."; fi
+	@if [ -x $(SANDBOX) ]; then $(SANDBOX) stop; else echo "No deployment is running."; fi
 
 setup-hsm:
 	@scripts/setup-hsm
 
 setup-approval-workflows create-test-wallets:
-	@test -x $(QUICKSTART) || { echo "No deployment is running. Start one with: make quick-start" >&2; exit 1; }
-	@$(QUICKSTART) $@
+	@test -x $(SANDBOX) || { echo "No deployment is running. Start one with: make quick-start" >&2; exit 1; }
+	@$(SANDBOX) $@
 
 # The shell gets COMMAND as it was typed, with its dollar signs and quotes.
 unexport COMMAND
 rob: export ROB_COMMAND := $(value COMMAND)
 rob:
 	@scripts/build binaries softhsm litecoind anvil rob </dev/null
-	@$(QUICKSTART) rob $${ROB_COMMAND:+-- "$$ROB_COMMAND"}
+	@$(SANDBOX) rob $${ROB_COMMAND:+-- "$$ROB_COMMAND"}
 
 screenshots:
 	@scripts/install chromium

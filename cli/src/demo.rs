@@ -6,7 +6,7 @@ use std::{os::unix::process::CommandExt as _, path::PathBuf, process::Command};
 use anyhow::{Result, anyhow};
 use clap::Args;
 
-const QUICK_START: &str = "/usr/lib/strongroom-demo/quickstart";
+const QUICK_START: &str = "/usr/lib/strongroom-demo/strongroom-sandbox";
 
 #[derive(Args)]
 pub(crate) struct Demo {

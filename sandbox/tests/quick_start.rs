@@ -25,7 +25,7 @@ struct QuickStart(PathBuf);
 
 impl QuickStart {
     fn output(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quickstart"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-sandbox"));
         command.arg("--root").arg(&self.0).args(arguments).output().unwrap()
     }
 

@@ -16,7 +16,7 @@ use crate::give_up;
 /// file, and writes its process ID into it.
 const LOCK_FILE: &str = ".strongroom-deployment";
 /// Gets the quick start's standard error.
-const LOG_FILE: &str = "quickstart.log";
+const LOG_FILE: &str = "sandbox.log";
 /// How often the quick start begins again because another process took one of its ports.
 const MAX_RESTARTS: usize = 3;
 /// The last line that the background process writes to its caller.

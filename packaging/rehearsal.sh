@@ -2,7 +2,7 @@
 # Part of `check`: a week of an exchange, during which it updates to the next release, goes back, updates again, and
 # approves the next protocol version. The packages of that release are in the directory `next` of the packages. Prints a diary.
 
-demo=/usr/lib/strongroom-demo
+sandbox=/usr/lib/strongroom-sandbox
 day=0
 # The next protocol version of tests/releases/next-protocol-version.patch refuses a label of this length.
 long_label='a label with more than thirty letters'
@@ -49,11 +49,11 @@ boot_exchange() {
   local name
   cc -shared -fPIC -o "$work/clock/clock.so" "$repo/packaging/clock.c"
   boot exchange 10.0.0.6
-  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-signer,-replay,-demo}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
+  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-signer,-replay,-sandbox}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
   on exchange 'cat .ssh/*.pub' | on server 'cat >>.ssh/authorized_keys'
   as_service tunnel . 'ssh -N -o StrictHostKeyChecking=accept-new -L 3008:127.0.0.1:3008 root@10.0.0.2'
-  on node "dpkg-deb -x /packages/strongroom-demo_*.deb demo
-    systemd-run --quiet --unit=anvil /root/demo$demo/.tools/bin/anvil --host 0.0.0.0 --no-mining --silent"
+  on node "dpkg-deb -x /packages/strongroom-sandbox_*.deb sandbox
+    systemd-run --quiet --unit=anvil /root/sandbox$sandbox/.tools/bin/anvil --host 0.0.0.0 --no-mining --silent"
   for name in server exchange "${signers[@]}" "${approvers[@]}"; do on "$name" 'echo /clock/clock.so >/etc/ld.so.preload'; done
 }
 
@@ -120,7 +120,7 @@ prepare_accounting() {
  "service_account": "$(enroll_service_account "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
  "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
 JSON
-  on exchange "PYTHONPATH=$demo/examples/exchange python3" <<PYTHON
+  on exchange "PYTHONPATH=$sandbox/examples/exchange python3" <<PYTHON
 import json, time, outside
 world = outside.OutsideWorld(json.load(open("exchange.json"))["nodes"])
 world.pay("litecoin", "${own_addresses[0]}", 5 * 10**8)
@@ -155,7 +155,7 @@ versions() {
 
 trade() {
   wait_until 'the compliance server listens' on exchange 'echo >/dev/tcp/127.0.0.1/8506'
-  on exchange "python3 $demo/examples/exchange/exchange.py exchange.json" | tee "$work/day"
+  on exchange "python3 $sandbox/examples/exchange/exchange.py exchange.json" | tee "$work/day"
   diary "$(versions)$(grep '^paid' "$work/day" | tr -s ' ' | cut -d: -f1), and the books agree with both chains"
 }
 
@@ -163,7 +163,7 @@ trade() {
 switch_to() {
   local name package
   for name in "${@:2}"; do
-    case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
+    case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-signer,-replay,-sandbox}' ;; *) package=strongroom-signer ;; esac
     on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
     [ "$name" != exchange ] || on exchange 'systemctl restart compliance auto-approver-1 auto-approver-2'
     wait_until "\"strongroom-server check\" passes after $name" on server 'strongroom-server check'

@@ -6,8 +6,8 @@ use strongroom_secrets::LogOutput;
 
 use crate::{
     AccountCommand, AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand,
-    PsbtCommand, ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo,
-    enrollment_file, explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
+    PsbtCommand, ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, enrollment_file,
+    explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
     identity::IdentityCommand, invite::Invite, policy::PolicyCommand, rollback::LogCommand,
     user::UserCommand, wait_for,
 };
@@ -51,8 +51,6 @@ enum Command {
     /// Sign prices.
     #[command(subcommand)]
     Price(PriceCommand),
-    /// Run a whole institution on this host, with withdrawals on test chains. Needs the package strongroom-demo.
-    Demo(demo::Demo),
     /// Check and propose policies.
     #[command(subcommand)]
     Policy(PolicyCommand),
@@ -97,7 +95,6 @@ impl Command {
             Self::Halt(halt) => halt.run(stdout),
             Self::User(user) => user.command.run(&user.config, stdout),
             Self::Price(PriceCommand::Follow(prices)) => prices.run(),
-            Self::Demo(demo) => demo.run(),
             Self::Policy(policy) => policy.run(stdout),
             Self::Reserves(reserves) => reserves.run(stdout),
             Self::Genesis(genesis) => genesis.run(stdout),

@@ -34,7 +34,6 @@ mod arguments;
 mod bulk_approval;
 mod connection;
 mod cosigners;
-mod demo;
 pub mod enrollment_file;
 mod follow;
 pub mod genesis;

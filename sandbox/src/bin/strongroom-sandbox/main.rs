@@ -1,4 +1,4 @@
-//! The binary behind `make quick-start` and `strongroom demo`. It starts a complete deployment on local Litecoin,
+//! The binary behind `make quick-start` and `strongroom-sandbox --tour`. It starts a complete deployment on local Litecoin,
 //! Ethereum and Bitcoin chains, walks through the [`tour`], and leaves the deployment running. Its HSM is SoftHSM, and its
 //! prices are made up.
 

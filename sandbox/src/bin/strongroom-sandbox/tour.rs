@@ -71,7 +71,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
         strongroom.take_screenshots(&newcomers, &officer_link, directory);
         println!("The screenshots are in {}.", directory.display());
     } else if options.oneshot {
-        let again = if is_installed() { "strongroom demo" } else { "make quick-start" };
+        let again = if is_installed() { "strongroom-sandbox --tour" } else { "make quick-start" };
         println!(
             "To explore the console and the API, run `{again}`, which leaves everything running."
         );

@@ -214,7 +214,7 @@ fn keep_users_to_the_list(policy: &mut Value, networks: [Network; 2]) {
     );
 }
 
-fn daily_limit(asset: Asset, units: u128) -> Value {
+pub(super) fn daily_limit(asset: Asset, units: u128) -> Value {
     let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
     let max = json!({ "amount": { "asset": asset, "units": units.to_string() } });
     json!({ "id": id, "effect": { "velocity": { "window_s": 86_400, "per": "wallet", "max": max } } })

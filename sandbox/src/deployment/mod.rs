@@ -30,6 +30,7 @@ mod outside;
 mod prices;
 mod regulator;
 mod robbery;
+mod sample_data;
 mod server;
 mod signers;
 mod transfers;
@@ -50,6 +51,7 @@ pub use outside::OutsideWitness;
 pub use prices::TestPrices;
 pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
+pub use sample_data::SampleToken;
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
 pub use transfers::fee_paid;
@@ -101,7 +103,7 @@ impl Deployment {
     pub fn start(root: &Path, networks: Networks) -> Self {
         let root = create_directory(root);
         let initialized = Initialized::copy(&Binaries::built(), &root);
-        Self::start_initialized(root, initialized, networks, None, None)
+        Self::start_initialized(root, initialized, networks, None, None, |_| ())
     }
 
     /// Initializes an institution of its own in an empty directory, and starts everything. The server has any free port, and
@@ -114,7 +116,20 @@ impl Deployment {
     ) -> Self {
         let root = create_directory(root);
         let initialized = Initialized::anew(&Binaries::built(), &root, log);
-        Self::start_initialized(root, initialized, networks, port, log)
+        Self::start_initialized(root, initialized, networks, port, log, |_| ())
+    }
+
+    /// Like [`Self::initialize`], for Litecoin and Ethereum, whose nodes start meanwhile. `configure` can change the
+    /// server's configuration before its first start.
+    pub fn initialize_with(root: &Path, configure: impl FnOnce(&ServerProcess)) -> Self {
+        let root = create_directory(root);
+        let binaries = Binaries::built();
+        let (networks, initialized) = std::thread::scope(|scope| {
+            let initializing = scope.spawn(|| Initialized::anew(&binaries, &root, None));
+            (Networks::without_bitcoin(), initializing.join())
+        });
+        let initialized = initialized.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Self::start_initialized(root, initialized, networks, None, None, configure)
     }
 
     fn start_initialized(
@@ -123,6 +138,7 @@ impl Deployment {
         networks: Networks,
         port: Option<u16>,
         log: Option<&str>,
+        configure: impl FnOnce(&ServerProcess),
     ) -> Self {
         let binaries = Binaries::built();
         let port = port.unwrap_or_else(free_port);
@@ -139,6 +155,7 @@ impl Deployment {
         if let Some(gate) = &gate {
             server.add(&gate.node());
         }
+        configure(&server);
         let ids = signers.iter().map(|signer| signer.id.clone()).collect();
         let on = networks.all();
         let desk = Desk { binaries, institution, url: server.url(), signers: ids, networks: on };

@@ -100,6 +100,11 @@ impl ServerProcess {
         self.add(&format!("\n[[witnesses]]\nname = {name:?}\nurl = {url:?}\n"));
     }
 
+    /// Sets the origin at which browsers reach the server through a proxy. The next start reads it.
+    pub fn set_origin(&self, origin: &str) {
+        self.add(&format!("\n[sign_in]\norigin = {origin:?}\n"));
+    }
+
     /// Adds tables to the configuration, which the next start reads.
     pub(super) fn add(&self, tables: &str) {
         let path = self.directory.join("strongroom.toml");

@@ -54,6 +54,14 @@ impl Core {
         node
     }
 
+    /// Restarts the node with this minimum relay fee, in base units per vbyte. It evicts transactions that pay less.
+    pub fn set_min_relay_fee(&mut self, per_vbyte: u32) {
+        self.stop();
+        self.settings.retain(|setting| !setting.starts_with("-minrelaytxfee="));
+        self.settings.push(format!("-minrelaytxfee={}", coins_of(u64::from(per_vbyte) * 1_000)));
+        self.restart();
+    }
+
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.rpc_port)
     }

@@ -1,0 +1,104 @@
+//! The data with which the sandbox starts: the hot wallets, the clients and the policy of a small exchange.
+
+use std::panic::resume_unwind;
+
+use serde_json::json;
+use strongroom_domain::{Asset, Network, key::Protocol};
+
+use super::{Deployment, Desk, exchange::daily_limit};
+use crate::{
+    journey::{CONFIRMED_DEPTH, Custody},
+    regtest::{BitcoinRegtest as _, COIN},
+};
+
+const LITECOIN: Network = Network::LITECOIN_REGTEST;
+const ETHEREUM: Network = Network::ETHEREUM_DEV;
+
+/// One whole unit of each asset, in base units.
+const LTC: u128 = 100_000_000;
+const ETH: u128 = 1_000_000_000_000_000_000;
+const USDX: u128 = 1_000_000;
+
+/// The ERC-20 token of the sample data.
+#[derive(Clone, Debug)]
+pub struct SampleToken {
+    /// Its name in the policy.
+    pub asset: Asset,
+    /// The address of its contract, whose supply the node's first account holds.
+    pub contract: String,
+    /// The decimal places of its amounts.
+    pub decimals: u8,
+}
+
+impl Deployment {
+    /// Creates a hot wallet on Litecoin and on Ethereum, with funded house accounts and clients, and lets all wallets pay
+    /// any address. Returns once every deposit is credited.
+    pub fn add_sample_data(&self) -> SampleToken {
+        let Self { desk, networks, .. } = self;
+        let (litecoin, ether, contract) = std::thread::scope(|scope| {
+            let litecoin = scope.spawn(|| hot_wallet(desk, LITECOIN, Protocol::FrostSecp256k1Tr));
+            let ether = scope.spawn(|| hot_wallet(desk, ETHEREUM, Protocol::Dkls23Secp256k1));
+            // A coinbase matures after 100 blocks.
+            networks.litecoin.mine(105);
+            let contract = networks.ethereum.deploy(COIN);
+            let [litecoin, ether] = [litecoin, ether]
+                .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
+            (litecoin, ether, contract)
+        });
+        let asset: Asset = "ethereum-dev/usdx".parse().expect("an asset");
+        desk.admit(asset, &format!("erc20:{contract}"));
+        desk.keep_up(&ether);
+        allow_any_destination(desk, asset);
+
+        let client = |wallet: &Custody, name: &str| {
+            let custody = desk.neighbor(wallet);
+            desk.label_client(&custody, name);
+            custody
+        };
+        let aurora = client(&litecoin, "Aurora Capital");
+        let pension = client(&litecoin, "Pension Fund 17");
+        let harbor = client(&ether, "Harbor Trading");
+        let tokens = desk.in_token(&harbor, asset);
+        let coins = [(&litecoin, 5 * LTC), (&aurora, 25 * LTC), (&pension, 8 * LTC)];
+        for (custody, amount) in coins {
+            networks.litecoin.fund(&custody.address, amount.try_into().expect("a small amount"));
+        }
+        let ethers = [(&ether, 20 * ETH), (&harbor, 4 * ETH)];
+        for (custody, amount) in ethers {
+            networks.ethereum.fund(&custody.address, amount);
+        }
+        networks.ethereum.pay_token(&contract, &tokens.address, 12_500 * USDX);
+        networks.mine(LITECOIN, CONFIRMED_DEPTH);
+        networks.mine(ETHEREUM, CONFIRMED_DEPTH);
+        // The house account in ether is left out, because the fees of sweeps change its balance at once.
+        for (custody, amount) in
+            coins.into_iter().chain([(&harbor, 4 * ETH), (&tokens, 12_500 * USDX)])
+        {
+            desk.await_available(&custody.account, amount);
+        }
+        SampleToken { asset, contract, decimals: 6 }
+    }
+}
+
+/// Creates a wallet with a 2-of-3 MPC key, and returns its house account.
+fn hot_wallet(desk: &Desk, network: Network, protocol: Protocol) -> Custody {
+    let house = desk.house_custody(desk.key_of(protocol), network);
+    desk.label_wallet(&house, &format!("Exchange {}", network.symbol()));
+    desk.label_client(&house, &format!("Own funds in {}", network.symbol()));
+    house
+}
+
+/// Adds the wildcard destination to the allowlist, with the velocity limits that it requires, and enables book transfers.
+fn allow_any_destination(desk: &Desk, token: Asset) {
+    let mut policy = desk.policy();
+    let any =
+        |network: Network| json!({ "network": network, "address": "any", "label": "clients" });
+    policy["destinations"] = json!([any(LITECOIN), any(ETHEREUM)]);
+    policy["rules"].as_array_mut().expect("a list").extend([
+        daily_limit(LITECOIN.native_asset(), 1_000 * LTC),
+        daily_limit(ETHEREUM.native_asset(), 1_000 * ETH),
+        daily_limit(token, 1_000_000 * USDX),
+    ]);
+    policy["book_transfers"] = json!([{ "approvals": 2, "group": "approvers" }]);
+    desk.enact(policy);
+}

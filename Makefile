@@ -1,6 +1,6 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
-.PHONY: help quick-start stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
+.PHONY: help quick-start sandbox stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
         lint test test-e2e test-all attack deny fuzz bench bench-peers packages
 
 help:
@@ -8,7 +8,8 @@ help:
 	@echo "     ONESHOT=1                 ... run the exchange example too, then stop; exits 0 only if every step succeeded"
 	@echo "     LIGHTNING=1               ... with a deposit and a withdrawal over Lightning"
 	@echo "     GETH=1                    ... with geth instead of anvil as the Ethereum node"
-	@echo "make stop                      stop that deployment"
+	@echo "make sandbox                   start a local deployment to integrate against, and print its URL and API token"
+	@echo "make stop                      stop either deployment"
 	@echo "make setup-hsm                 install and check SoftHSM; in a running deployment, generate a key in it"
 	@echo "make setup-approval-workflows  add test destinations to the allowlist by quorum, and show who approves what"
 	@echo "make create-test-wallets       create a wallet, an account and a deposit address on each network"
@@ -29,12 +30,16 @@ help:
 export MALLOC_CONF = thp:always,metadata_thp:always
 
 SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
-quick-start stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
+quick-start sandbox stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,bitcoin)
-	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(SANDBOX) run $(if $(LIGHTNING),--lightning) \
+	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(SANDBOX) --tour $(if $(LIGHTNING),--lightning) \
 		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
+
+sandbox:
+	@scripts/build binaries softhsm litecoind anvil
+	@$(SANDBOX) --detach
 
 stop:
 	@if [ -x $(SANDBOX) ]; then $(SANDBOX) stop; else echo "No deployment is running."; fi

@@ -86,12 +86,12 @@ fn a_new_user_pays_an_address_after_the_quick_start() {
     let quick_start = QuickStart(directory.path().join("deployment"));
     let (output, _taken) = std::thread::scope(|scope| {
         let taking = scope.spawn(|| take_a_signers_port(&quick_start.0));
-        (quick_start.succeeds(&["run", "--detach"]), taking.join().unwrap())
+        (quick_start.succeeds(&["--tour", "--detach"]), taking.join().unwrap())
     });
     println!("{output}");
     assert!(output.contains("Another process took port"));
     assert!(output.lines().count() <= MAX_LINES);
-    assert!(!quick_start.output(&["run", "--detach"]).status.success(), "it is running");
+    assert!(!quick_start.output(&["--tour", "--detach"]).status.success(), "it is running");
 
     for part in ["setup-hsm", "setup-approval-workflows", "create-test-wallets"] {
         quick_start.succeeds(&[part]);

@@ -1,4 +1,4 @@
-//! Starts the quick start in its directory, optionally in the background, and stops it.
+//! Starts the sandbox or the quick start in its directory, optionally in the background, and stops it.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -39,14 +39,14 @@ impl DeploymentDirectory {
             let path = root.join(LOCK_FILE);
             if !path.exists() && root.read_dir()?.next().is_some() {
                 give_up(&format!(
-                    "{shown} contains files that the quick start didn't create, so nothing was deleted: move \
+                    "{shown} contains files that the sandbox didn't create, so nothing was deleted: move \
                      them away, or choose another directory with --root"
                 ));
             }
             let mut lock = File::options().create(true).append(true).open(path)?;
             if lock.try_lock().is_err() {
                 give_up(&format!(
-                    "A deployment is already running in {shown}. Stop it with `make stop` or Ctrl-C."
+                    "A deployment is already running in {shown}. Stop it with `make stop`, `strongroom-sandbox stop` or Ctrl-C."
                 ));
             }
             lock.set_len(0)?;
@@ -92,11 +92,11 @@ impl DeploymentDirectory {
             match ports::take_occupied() {
                 Some(port) if restarts < MAX_RESTARTS && !IS_DETACHED.load(Ordering::SeqCst) => {
                     println!(
-                        "Another process took port {port}, so the quick start begins again on another."
+                        "Another process took port {port}, so the deployment begins again on another."
                     );
                 }
                 _ => {
-                    println!("\nThe quick start failed: {}", message.unwrap_or_default());
+                    println!("\nThe deployment failed: {}", message.unwrap_or_default());
                     println!(
                         "Details are in {}, and the logs of the server and the signers are in the directories beside it.",
                         log.display()
@@ -161,5 +161,5 @@ pub(crate) fn stop(root: &Path) {
         give_up(&format!("Can't stop process {}: {error}", process.as_raw_nonzero()));
     }
     lock.lock_shared().expect("a lock");
-    println!("Stopped. Its files stay in {} until the next quick start.", root.display());
+    println!("Stopped. Its files stay in {} until the next start.", root.display());
 }

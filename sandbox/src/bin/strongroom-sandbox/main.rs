@@ -1,6 +1,7 @@
-//! The binary behind `make quick-start` and `strongroom-sandbox --tour`. It starts a complete deployment on local Litecoin,
-//! Ethereum and Bitcoin chains, walks through the [`tour`], and leaves the deployment running. Its HSM is SoftHSM, and its
-//! prices are made up.
+//! A complete deployment on local chains, for integrators and for `make quick-start`. Its HSM is SoftHSM.
+//!
+//! By default it [serves](serve) the API through a [`proxy`] that adds the sandbox's shortcuts, so that no shipped service
+//! contains one (`docs/integrate/sandbox.md`). With `--tour` it walks through the quick start's [`tour`] instead.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this program prints what it does")]
 #![allow(
@@ -9,7 +10,12 @@
     reason = "a failed step ends the program with an error"
 )]
 
+mod approvers;
+mod controls;
 mod lifecycle;
+mod problem;
+mod proxy;
+mod serve;
 mod tour;
 
 use std::path::{Path, PathBuf};
@@ -22,20 +28,20 @@ use strongroom_sandbox::journey::unowned_address;
 
 use lifecycle::DeploymentDirectory;
 
-/// Runs a complete Strongroom on this host and makes real withdrawals on local chains.
+/// Runs a complete Strongroom on local chains until Ctrl-C, and prints its URL and an API token.
 #[derive(Parser)]
 struct Arguments {
     /// Directory for all files. A new run empties it.
     #[arg(long, default_value = ".strongroom")]
     root: PathBuf,
+    #[command(flatten)]
+    options: Run,
     #[command(subcommand)]
-    part: Part,
+    part: Option<Part>,
 }
 
 #[derive(Subcommand)]
 enum Part {
-    /// Run all steps, then keep the deployment running until Ctrl-C.
-    Run(Run),
     /// Stop the running deployment.
     Stop,
     /// Print the URL of the running deployment. Exits with 1 if there is none.
@@ -56,43 +62,55 @@ enum Part {
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "these are command-line flags")]
 struct Run {
-    /// Also run the exchange example, and then stop everything.
+    /// Run the quick start instead: withdrawals on Bitcoin, Litecoin and Ethereum, an audit, and links to the console.
     #[arg(long)]
+    tour: bool,
+    /// Also run the exchange example, and then stop everything.
+    #[arg(long, requires = "tour")]
     oneshot: bool,
-    /// Return after the last step, and leave the deployment running until `stop`.
+    /// Return once the deployment is ready, and leave it running until `stop`.
     #[arg(long, conflicts_with_all = ["oneshot", "screenshots"])]
     detach: bool,
     /// Marks the background process that `--detach` starts.
     #[arg(long, hide = true)]
     background: bool,
     /// Also make a deposit and a withdrawal over Lightning.
-    #[arg(long)]
+    #[arg(long, requires = "tour")]
     lightning: bool,
     /// Port of the console and the API. If it is taken, another one is used.
     #[arg(long, default_value_t = 3008)]
     port: u16,
     /// Take the screenshots for the documentation into this directory, then stop everything.
-    #[arg(long)]
+    #[arg(long, requires = "tour")]
     screenshots: Option<PathBuf>,
 }
 
 fn main() {
-    let Arguments { root, part } = Arguments::parse();
+    let Arguments { root, options, part } = Arguments::parse();
+    let Some(part) = part else { return start(&root, &options) };
     match part {
-        Part::Run(options) if options.detach && !options.background => lifecycle::detach(),
-        Part::Run(options) => {
-            if options.background {
-                lifecycle::exit_with_caller();
-            }
-            DeploymentDirectory::lock(&root).run(|| tour::run(&root, &options));
-        }
         Part::Stop => lifecycle::stop(&root),
-        Part::Status => println!("{}", desk(&root).url),
+        Part::Status => {
+            let server = desk(&root).url;
+            println!("{}", serve::saved_url(&root).unwrap_or(server));
+        }
         Part::SetupHsm => setup_hsm(&desk(&root)),
         Part::SetupApprovalWorkflows => setup_approval_workflows(&desk(&root)),
         Part::CreateTestWallets => create_test_wallets(&desk(&root)),
         Part::Rob { command } => std::process::exit(rob(&root, command.as_deref())),
     }
+}
+
+/// Runs the sandbox or the tour, in this process or in the background.
+fn start(root: &Path, options: &Run) {
+    if options.detach && !options.background {
+        return lifecycle::detach();
+    }
+    if options.background {
+        lifecycle::exit_with_caller();
+    }
+    let run: fn(&Path, &Run) = if options.tour { tour::run } else { serve::run };
+    DeploymentDirectory::lock(root).run(|| run(root, options));
 }
 
 /// Lets a visitor try to steal from a deployment. Returns the exit code of their shell.

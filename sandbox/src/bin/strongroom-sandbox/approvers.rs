@@ -1,0 +1,145 @@
+//! The sandbox's three approvers, of whom two must approve. They sign real votes with their own keys.
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use strongroom_sandbox::deployment::{Client, Desk, User};
+use strongroom_sandbox::journey::text;
+
+use crate::problem::{Fields, Problem};
+
+/// The names by which callers choose a key. Only Alice never votes automatically.
+const NAMES: [&str; 3] = ["alice", "bob", "carol"];
+const BOB: usize = 1;
+const CAROL: usize = 2;
+
+/// The kinds of approval requests that change governance. They wait for the caller's votes.
+const GOVERNANCE: [&str; 3] = ["policy_change", "users", "signers"];
+
+/// A signed vote, and the API token with which to submit it.
+pub(crate) struct Ballot {
+    /// The approver's API token.
+    pub(crate) token: String,
+    /// The body of `POST /approvals/{id}`.
+    pub(crate) body: Value,
+}
+
+struct Approver {
+    user: User,
+    client: Client,
+}
+
+impl Approver {
+    /// Signs the approval message. Returns `None` if voting has closed.
+    fn sign(&self, proposal: &str, vote: &str) -> Option<Value> {
+        let shown = self.client.get(&format!("/approvals/{proposal}?vote={vote}")).body;
+        let key = self.user.approval_key();
+        let signature = key.sign(shown["approval_message"].as_str()?);
+        Some(json!({ "vote": vote, "key": key.public_key(), "signature": signature }))
+    }
+
+    /// Votes on the row of an approval request, unless this approver can't, or already has.
+    fn vote_once(&self, row: &Value, vote: &str) {
+        let id = self.user.id.as_str();
+        let is_member = row["group"].as_array().into_iter().flatten().any(|member| member == id);
+        if !is_member || row["initiator"] == id || votes(row).any(|cast| cast["approver"] == id) {
+            return;
+        }
+        let proposal = text(row, "proposal");
+        if let Some(body) = self.sign(&proposal, vote) {
+            let response = self.client.post(&format!("/approvals/{proposal}"), &body);
+            if response.status >= 400 {
+                eprintln!("a vote on {proposal} was refused: {}", response.body);
+            }
+        }
+    }
+}
+
+/// Alice, Bob and Carol.
+pub(crate) struct Approvers(Vec<Approver>);
+
+impl Approvers {
+    /// Acts as the deployment's approvers.
+    pub(crate) fn new(desk: &Desk) -> Self {
+        let approver = |user: &User| Approver { user: user.clone(), client: desk.client(user) };
+        Self(desk.institution.approvers.iter().map(approver).collect())
+    }
+
+    /// Casts the automatic votes on all open approval requests.
+    pub(crate) fn vote_on_all(&self) {
+        let page = self.0[CAROL].client.get("/approvals?limit=500").ok();
+        for row in page["data"].as_array().expect("a list") {
+            self.vote_automatically(row);
+        }
+    }
+
+    /// Signs a caller's vote. With `is_automatic`, Carol's vote on a withdrawal is cast first if it is still missing, so
+    /// that the caller's completes the quorum.
+    pub(crate) fn sign_for_caller(
+        &self,
+        proposal: &str,
+        body: &[u8],
+        is_automatic: bool,
+    ) -> Result<Ballot, Problem> {
+        let fields = Fields::parse(body, &["vote", "key"])?;
+        let vote = fields.text("vote", "approve")?;
+        if !["approve", "reject"].contains(&vote) {
+            return Err(Problem::invalid("vote", "must be approve or reject"));
+        }
+        let name = fields.text("key", "alice")?;
+        let unknown =
+            || Problem::invalid("key", "must be alice, bob or carol, unless you send `signature`");
+        let index = NAMES.iter().position(|known| *known == name).ok_or_else(unknown)?;
+        let approver = &self.0[index];
+        let shown = approver.client.get(&format!("/approvals/{proposal}"));
+        if shown.status != 200 {
+            let detail = format!(
+                "there is no approval request {proposal}: `GET /api/v1/approvals` lists the open ones"
+            );
+            return Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail));
+        }
+        let row = &shown.body["proposal"];
+        if is_automatic && index != CAROL && row["kind"] == "transfer" {
+            self.0[CAROL].vote_once(row, "approve");
+        }
+        let body = approver.sign(proposal, vote).ok_or_else(|| {
+            let detail = "voting on this request has closed. The sandbox approves requests \
+                itself, unless a withdrawal has `auto_sign: false` or `auto_approve` is off";
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "approval_closed", detail)
+        })?;
+        Ok(Ballot { token: api_token(&approver.user), body })
+    }
+
+    fn vote_automatically(&self, row: &Value) {
+        let is_governance = GOVERNANCE.iter().any(|kind| row["kind"] == *kind);
+        // A console user's new passkey is approved, because they couldn't vote otherwise.
+        let is_new_key = row["subject"]["users"]["add_key"].is_object();
+        if row["state"] != "open" || (is_governance && !is_new_key) {
+            return;
+        }
+        // One rejection leaves a quorum possible, so Bob follows it.
+        let is_opposed = votes(row).any(|cast| cast["vote"] == "reject");
+        let vote = if is_opposed { "reject" } else { "approve" };
+        self.0[CAROL].vote_once(row, vote);
+        if is_opposed || !self.waits_for_caller(row) {
+            self.0[BOB].vote_once(row, vote);
+        }
+    }
+
+    /// Returns whether the request is for a withdrawal with `auto_sign: false`.
+    fn waits_for_caller(&self, row: &Value) -> bool {
+        let transfer = row["transaction"].as_str().filter(|_| row["kind"] == "transfer");
+        transfer.is_some_and(|transfer| {
+            let details = self.0[CAROL].client.get(&format!("/transactions/{transfer}")).ok();
+            details["transaction"]["auto_sign"] == false
+        })
+    }
+}
+
+fn votes(row: &Value) -> impl Iterator<Item = &Value> {
+    row["votes"].as_array().into_iter().flatten()
+}
+
+/// Reads a user's API token.
+pub(crate) fn api_token(user: &User) -> String {
+    std::fs::read_to_string(&user.token_file).expect("a token").trim().to_owned()
+}

@@ -1,0 +1,335 @@
+//! What the routes under `/sandbox` do to the chains, and the miners and approvers that act between requests.
+
+use std::time::{Duration, Instant};
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use strongroom_chains::parse_address;
+use strongroom_domain::{Amount, Asset, Network, Rounding};
+use strongroom_sandbox::deployment::{Client, Deployment, SampleToken};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
+use strongroom_sandbox::regtest::BitcoinRegtest as _;
+
+use crate::approvers::{Approvers, Ballot};
+use crate::problem::{Fields, NETWORKS, Problem, require_local};
+
+const LITECOIN: Network = Network::LITECOIN_REGTEST;
+const GWEI: u128 = 1_000_000_000;
+const MAX_BLOCKS: u32 = 200;
+/// litecoind returns the transactions of at most this many disconnected blocks to its mempool.
+const MAX_REORG_DEPTH: u32 = 10;
+/// How long the server uses a fee estimate here, in milliseconds.
+pub(crate) const FEE_CACHE_MS: u64 = 200;
+/// How long a route waits until the server reflects its change.
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// Returns the response for a path at the server's `monitor` address.
+pub(crate) type Monitor = Box<dyn Fn(&str) -> Option<String>>;
+
+/// The handler of a route under `/sandbox`, which gets the request's body.
+pub(crate) type Control = fn(&mut Sandbox, &[u8]) -> Result<Value, Problem>;
+
+/// The routes under `/sandbox`, by name.
+pub(crate) const CONTROLS: [(&str, Control); 6] = [
+    ("fund", Sandbox::fund),
+    ("mine", Sandbox::mine),
+    ("reorg", Sandbox::reorg),
+    ("fees", Sandbox::fees),
+    ("settings", Sandbox::settings),
+    ("invite", Sandbox::invite),
+];
+
+/// A deployment with sample data. One thread owns it, so no block is mined while a route waits for the server.
+pub(crate) struct Sandbox {
+    deployment: Deployment,
+    /// The proxy's URL.
+    url: String,
+    monitor: Monitor,
+    client: Client,
+    approvers: Approvers,
+    token: SampleToken,
+    /// Each network's height after the sample data. A reorg below it would remove the token's contract.
+    first_heights: [(Network, u64); 2],
+    /// The base fee during a spike on Ethereum, in gwei. Empty blocks would lower it otherwise.
+    base_fee: Option<u32>,
+    auto_mine: bool,
+    auto_approve: bool,
+}
+
+impl Sandbox {
+    /// Adds the sample data to a new deployment.
+    pub(crate) fn new(deployment: Deployment, url: String, monitor: Monitor) -> Self {
+        Self {
+            token: deployment.add_sample_data(),
+            client: deployment.desk.initiator(),
+            approvers: Approvers::new(&deployment.desk),
+            first_heights: NETWORKS.map(|network| (network, node_height(&deployment, network))),
+            deployment,
+            url,
+            monitor,
+            base_fee: None,
+            auto_mine: true,
+            auto_approve: true,
+        }
+    }
+
+    /// Stops all services and nodes.
+    pub(crate) fn stop(mut self) {
+        self.deployment.stop();
+    }
+
+    /// Casts the automatic votes, and mines a block on each network where something waits for one.
+    pub(crate) fn attend(&self) {
+        if self.auto_mine {
+            let mut waiting = self.rows("/transactions?state=broadcast");
+            waiting.extend(self.rows("/deposits?state=confirming"));
+            for network in NETWORKS {
+                if waiting.iter().any(|row| is_on(row, network)) {
+                    self.mine_blocks(network, 1);
+                }
+            }
+        }
+        if self.auto_approve {
+            self.approvers.vote_on_all();
+        }
+    }
+
+    /// Signs the vote in a request's body with the key that it names.
+    pub(crate) fn sign_vote(&self, proposal: &str, body: &[u8]) -> Result<Ballot, Problem> {
+        self.approvers.sign_for_caller(proposal, body, self.auto_approve)
+    }
+
+    /// Approves a new wallet, and returns its state once it is active or has failed. While approvals are paused, returns
+    /// its current state.
+    pub(crate) fn await_wallet(&self, wallet: &str) -> Result<Value, Problem> {
+        let path = format!("/wallets/{wallet}");
+        let state = || self.client.get(&path).body["wallet"]["state"].clone();
+        if self.auto_approve {
+            wait_until("the active wallet", || {
+                self.approvers.vote_on_all();
+                matches!(state().as_str(), Some("active" | "failed" | "retired"))
+            })?;
+        }
+        Ok(state())
+    }
+
+    fn fund(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        let known = ["asset", "address", "amount", "amount_decimal", "confirmations"];
+        let fields = Fields::parse(body, &known)?;
+        let asset = self.asset(&fields)?;
+        let network = asset.network();
+        let units = self.amount(&fields, asset)?;
+        let confirmations =
+            fields.integer("confirmations", 1..=MAX_BLOCKS, Some(CONFIRMED_DEPTH))?;
+        let fix = format!(
+            "must be a deposit address on {network}: create one with `POST /api/v1/wallets/{{id}}/addresses`"
+        );
+        let address = parse_address(network, fields.text("address", "rltc1p…")?).ok();
+        let address = (address.map(|address| address.to_string()))
+            .filter(|address| !self.rows(&format!("/addresses?address={address}")).is_empty())
+            .ok_or_else(|| Problem::invalid("address", &fix))?;
+
+        let nodes = &self.deployment.networks;
+        let txid = if network == LITECOIN {
+            nodes.litecoin.fund(&address, units.try_into().expect("a limited amount"))
+        } else if asset.is_native() {
+            nodes.ethereum.fund(&address, units)
+        } else {
+            nodes.ethereum.pay_token(&self.token.contract, &address, units)
+        };
+        self.mine_blocks(network, confirmations);
+        self.await_scan(network)?;
+        let find = || {
+            let deposits = self.rows(&format!("/deposits?address={address}"));
+            let hash = txid.trim_start_matches("0x");
+            deposits.into_iter().find(|row| text(row, "locator").contains(hash))
+        };
+        let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] != "confirming";
+        wait_until("the deposit", || find().is_some_and(is_final))?;
+        let row = find().expect("the deposit");
+        Ok(json!({ "txid": txid, "deposit_id": row["deposit"], "state": row["state"] }))
+    }
+
+    fn mine(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        let fields = Fields::parse(body, &["network", "blocks"])?;
+        let network = fields.network()?;
+        self.mine_blocks(network, fields.integer("blocks", 1..=MAX_BLOCKS, Some(1))?);
+        Ok(json!({ "network": network, "height": self.await_scan(network)? }))
+    }
+
+    fn reorg(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        let fields = Fields::parse(body, &["network", "depth"])?;
+        let network = fields.network()?;
+        let depth = fields.integer("depth", 1..=MAX_REORG_DEPTH, None)?;
+        let tip = node_height(&self.deployment, network);
+        let first = self.first_heights.iter().find(|(other, _)| *other == network);
+        let mined = tip.saturating_sub(first.expect("a local network").1);
+        if u64::from(depth) > mined {
+            let fix = format!("exceeds the {mined} blocks since the start: mine more first");
+            return Err(Problem::invalid("depth", &fix));
+        }
+        let nodes = &self.deployment.networks;
+        if network == LITECOIN {
+            nodes.litecoin.take_back(depth);
+            nodes.litecoin.mine_empty(depth + 1);
+        } else {
+            nodes.ethereum.reorg(depth);
+            self.mine_blocks(network, 1);
+        }
+        let height = self.await_scan(network)?;
+        // Ethereum's last block isn't necessarily empty, so only the replaced heights count.
+        let replaced = tip - u64::from(depth) + 1..=tip;
+        let is_stale = |row: &Value| {
+            let block = row["block_height"].as_u64();
+            is_on(row, network) && block.is_some_and(|block| replaced.contains(&block))
+        };
+        wait_until("the reorg", || {
+            let paths = ["/deposits?state=confirming", "/deposits?state=credited"];
+            !paths.into_iter().any(|path| self.rows(path).iter().any(is_stale))
+        })?;
+        Ok(json!({ "network": network, "height": height }))
+    }
+
+    fn fees(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        let fields = Fields::parse(body, &["network", "fee_rate"])?;
+        let network = fields.network()?;
+        let fee_rate = fields.integer("fee_rate", 1..=1_000, None)?;
+        if network == LITECOIN {
+            // A regtest node has no fee estimates, so the server follows its minimum relay fee. The empty block shows
+            // when the server has reconnected.
+            self.deployment.networks.litecoin.set_min_relay_fee(fee_rate);
+            self.deployment.networks.litecoin.mine_empty(1);
+            self.await_scan(network)?;
+        } else {
+            self.base_fee = (fee_rate > 1).then_some(fee_rate);
+            self.set_base_fee(fee_rate);
+        }
+        std::thread::sleep(Duration::from_millis(FEE_CACHE_MS));
+        Ok(json!({ "network": network, "fee_rate": fee_rate }))
+    }
+
+    fn settings(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        let fields = Fields::parse(body, &["auto_mine", "auto_approve"])?;
+        let auto_mine = fields.flag("auto_mine", self.auto_mine)?;
+        self.auto_approve = fields.flag("auto_approve", self.auto_approve)?;
+        self.auto_mine = auto_mine;
+        Ok(json!({ "auto_mine": self.auto_mine, "auto_approve": self.auto_approve }))
+    }
+
+    fn invite(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        Fields::parse(body, &[])?;
+        let desk = &self.deployment.desk;
+        let secret = desk.invite(&desk.institution.approvers[0].id);
+        Ok(json!({ "url": format!("{}/enroll#{secret}", self.url) }))
+    }
+
+    fn asset(&self, fields: &Fields) -> Result<Asset, Problem> {
+        let fix = "must be litecoin-regtest/ltc, ethereum-dev/eth or ethereum-dev/usdx";
+        let asset = fields.text("asset", "litecoin-regtest/ltc")?.parse::<Asset>().ok();
+        let asset = asset.ok_or_else(|| Problem::invalid("asset", fix))?;
+        let native = require_local(asset.network(), "asset")?.native_asset();
+        if asset == native || asset == self.token.asset {
+            Ok(asset)
+        } else {
+            Err(Problem::invalid("asset", fix))
+        }
+    }
+
+    /// Returns `amount` or `amount_decimal` in base units. The limit keeps the faucet from running dry.
+    fn amount(&self, fields: &Fields, asset: Asset) -> Result<u128, Problem> {
+        let (decimals, max) = if asset.is_native() {
+            (asset.network().decimals(), 100_u128)
+        } else {
+            (self.token.decimals, 1_000_000)
+        };
+        let (field, amount) = if fields.has("amount") {
+            if fields.has("amount_decimal") {
+                return Err(Problem::invalid("amount", "and `amount_decimal` exclude each other"));
+            }
+            ("amount", fields.text("amount", "150000000")?.parse::<Amount>().ok())
+        } else {
+            let number = fields.text("amount_decimal", "1.5")?;
+            ("amount_decimal", Amount::from_json_number(number, decimals, Rounding::Refuse))
+        };
+        let whole = 10_u128.pow(decimals.into());
+        let allowed = whole / 100..=whole * max;
+        amount.map(Amount::units).filter(|units| allowed.contains(units)).ok_or_else(|| {
+            let symbol = asset.symbol();
+            let fix = format!("must be from 0.01 to {max} {symbol}, which has {decimals} decimals");
+            Problem::invalid(field, &fix)
+        })
+    }
+
+    fn mine_blocks(&self, network: Network, blocks: u32) {
+        self.deployment.networks.mine(network, blocks);
+        if let Some(gwei) = self.base_fee.filter(|_| network != LITECOIN) {
+            self.set_base_fee(gwei);
+        }
+    }
+
+    fn set_base_fee(&self, gwei: u32) {
+        let wei = format!("{:#x}", u128::from(gwei) * GWEI);
+        self.deployment.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([wei]));
+    }
+
+    /// Waits until the server has scanned the node's last block, and has credited the deposits that it confirms. Returns
+    /// the block's height.
+    fn await_scan(&self, network: Network) -> Result<u64, Problem> {
+        let height = node_height(&self.deployment, network);
+        let expected = [
+            format!("\nstrongroom_chain_height{{network=\"{network}\"}} {height}\n"),
+            format!("\nstrongroom_scan_blocks_behind{{network=\"{network}\"}} 0\n"),
+        ];
+        let is_due = |row: &Value| {
+            let block = row["block_height"].as_u64().unwrap_or(height);
+            is_on(row, network) && block + u64::from(CONFIRMED_DEPTH) <= height + 1
+        };
+        wait_until("the last block", || {
+            let metrics = (self.monitor)("/metrics").unwrap_or_default();
+            expected.iter().all(|line| metrics.contains(line.as_str()))
+                && !self.rows("/deposits?state=confirming").iter().any(is_due)
+        })?;
+        Ok(height)
+    }
+
+    /// Returns all rows of a list. `path` must have a query.
+    fn rows(&self, path: &str) -> Vec<Value> {
+        let mut rows = Vec::new();
+        let mut cursor = String::new();
+        loop {
+            let mut page = self.client.get(&format!("{path}&limit=500{cursor}")).ok();
+            rows.append(page["data"].as_array_mut().expect("a list"));
+            if page["has_more"] != true {
+                return rows;
+            }
+            cursor = format!("&cursor={}", text(&page, "next_cursor"));
+        }
+    }
+}
+
+fn is_on(row: &Value, network: Network) -> bool {
+    text(row, "asset").parse::<Asset>().is_ok_and(|asset| asset.network() == network)
+}
+
+fn node_height(deployment: &Deployment, network: Network) -> u64 {
+    if network == LITECOIN {
+        return deployment.networks.litecoin.height();
+    }
+    let number = deployment.networks.ethereum.must("eth_blockNumber", json!([]));
+    let digits = number.as_str().expect("a quantity").trim_start_matches("0x");
+    u64::from_str_radix(digits, 16).expect("a height")
+}
+
+fn wait_until(what: &str, is_done: impl Fn() -> bool) -> Result<(), Problem> {
+    let started = Instant::now();
+    while !is_done() {
+        if started.elapsed() > PATIENCE {
+            let detail = format!(
+                "the request took effect, but the server doesn't show {what} after a minute: see `GET /api/v1/alerts`"
+            );
+            return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "server_behind", detail));
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(())
+}

@@ -1,0 +1,189 @@
+//! The reverse proxy at the sandbox's URL. It streams requests and responses unchanged, including WebSockets, except
+//! for the routes in [`dispatch`].
+
+use std::io;
+use std::sync::mpsc::Sender;
+
+use axum::{
+    Json, Router,
+    body::{Body, Bytes, to_bytes},
+    extract::{Request, State},
+    http::{HeaderMap, HeaderValue, Method, StatusCode, header},
+    response::{Html, IntoResponse as _, Response},
+};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use strongroom_domain::Network;
+use tokio::{net::TcpStream, sync::oneshot};
+use uuid::Uuid;
+
+use crate::controls::{CONTROLS, Sandbox};
+use crate::problem::{Problem, require_local};
+
+/// The longest body that the proxy buffers. It exceeds the server's limit for these routes.
+const MAX_BODY_BYTES: usize = 1 << 20;
+
+const EXPLORER: &str = include_str!("explorer.html");
+const EXPLORER_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
+    style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'";
+
+/// A message to the thread that owns the [`Sandbox`].
+pub(crate) enum Job {
+    /// Work for a request.
+    Run(Box<dyn FnOnce(&mut Sandbox) + Send>),
+    /// SIGINT or SIGTERM has arrived.
+    Stop,
+}
+
+/// The state of the proxy's handler.
+#[derive(Clone)]
+pub(crate) struct Proxy {
+    /// The custody server's port on loopback.
+    pub(crate) server_port: u16,
+    /// The API token that the shortcuts require.
+    pub(crate) token: String,
+    /// The queue of the thread that owns the [`Sandbox`].
+    pub(crate) jobs: Sender<Job>,
+}
+
+impl Proxy {
+    /// Returns the service that handles all requests.
+    pub(crate) fn into_router(self) -> Router {
+        Router::new().fallback(dispatch).with_state(self)
+    }
+
+    /// Runs `task` on the sandbox's thread.
+    async fn run<T: Send + 'static>(
+        &self,
+        task: impl FnOnce(&mut Sandbox) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let (sender, receiver) = oneshot::channel();
+        // If the job panics or never runs, `sender` is dropped, which the receiver reports.
+        let job = move |sandbox: &mut Sandbox| drop(sender.send(task(sandbox)));
+        drop(self.jobs.send(Job::Run(Box::new(job))));
+        receiver.await.unwrap_or_else(|_| {
+            let detail = "the sandbox failed: see sandbox.log in its directory";
+            Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "sandbox_failed", detail))
+        })
+    }
+
+    fn require_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let is_ours =
+            value.and_then(|value| value.split_once(' ')).is_some_and(|(scheme, token)| {
+                scheme.eq_ignore_ascii_case("bearer") && token == self.token
+            });
+        let detail = "send the API token that the sandbox printed, as `Authorization: Bearer …`";
+        let refusal = || Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail);
+        is_ours.then_some(()).ok_or_else(refusal)
+    }
+
+    async fn control(&self, name: &str, request: Request) -> Result<Response, Problem> {
+        self.require_token(request.headers())?;
+        let Some((_, control)) = CONTROLS.into_iter().find(|(known, _)| *known == name) else {
+            let names = CONTROLS.map(|(known, _)| known).join(", ");
+            let detail = format!("the routes under /sandbox are: {names}");
+            return Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail));
+        };
+        if request.method() != Method::POST {
+            let status = StatusCode::METHOD_NOT_ALLOWED;
+            return Err(Problem::new(status, "method_not_allowed", "use POST"));
+        }
+        let body = buffer(request.into_body()).await?;
+        Ok(Json(self.run(move |sandbox| control(sandbox, &body)).await?).into_response())
+    }
+
+    /// Signs a vote that has no signature, and submits it as its approver.
+    async fn vote(&self, proposal: Uuid, request: Request) -> Result<Response, Problem> {
+        let (mut head, body) = request.into_parts();
+        let body = buffer(body).await?;
+        let vote: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if !vote["signature"].is_null() || !vote["evidence"].is_null() {
+            return self.forward(Request::from_parts(head, Body::from(body))).await;
+        }
+        self.require_token(&head.headers)?;
+        let ballot =
+            self.run(move |sandbox| sandbox.sign_vote(&proposal.to_string(), &body)).await?;
+        let bearer = HeaderValue::try_from(format!("Bearer {}", ballot.token)).expect("ASCII");
+        head.headers.insert(header::AUTHORIZATION, bearer);
+        head.headers.remove(header::CONTENT_LENGTH);
+        self.forward(Request::from_parts(head, Body::from(ballot.body.to_string()))).await
+    }
+
+    /// Refuses a wallet on a network without a node, and delays the server's response until the wallet is active.
+    async fn create_wallet(&self, request: Request) -> Result<Response, Problem> {
+        let (head, body) = request.into_parts();
+        let body = buffer(body).await?;
+        let wanted: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let Some(Ok(network)) = wanted["network"].as_str().map(str::parse::<Network>) {
+            require_local(network, "network")?;
+        }
+        let response = self.forward(Request::from_parts(head, Body::from(body))).await?;
+        if !response.status().is_success() {
+            return Ok(response);
+        }
+        let (mut head, body) = response.into_parts();
+        let mut created: Value = serde_json::from_slice(&buffer(body).await?).expect("JSON");
+        let wallet = created["wallet"].as_str().expect("a wallet's ID").to_owned();
+        let state = self.run(move |sandbox| sandbox.await_wallet(&wallet)).await?;
+        if let Some(outdated) = created.get_mut("state") {
+            *outdated = state;
+        }
+        head.headers.remove(header::CONTENT_LENGTH);
+        Ok(Response::from_parts(head, Body::from(created.to_string())))
+    }
+
+    async fn forward(&self, request: Request) -> Result<Response, Problem> {
+        exchange(self.server_port, request).await.map_err(|error| {
+            let detail = format!("the custody server doesn't respond ({error}): see its log");
+            Problem::new(StatusCode::BAD_GATEWAY, "server_unreachable", detail)
+        })
+    }
+}
+
+/// Serves the sandbox's own routes, adds the shortcuts for votes and wallets, and forwards everything else.
+async fn dispatch(State(proxy): State<Proxy>, request: Request) -> Result<Response, Problem> {
+    let path = request.uri().path().to_owned();
+    let is_post = request.method() == Method::POST;
+    let proposal = path.strip_prefix("/api/v1/approvals/").and_then(|id| Uuid::parse_str(id).ok());
+    if path == "/sandbox/graphql" && !is_post {
+        Ok(([(header::CONTENT_SECURITY_POLICY, EXPLORER_POLICY)], Html(EXPLORER)).into_response())
+    } else if let Some(name) = path.strip_prefix("/sandbox/") {
+        proxy.control(name, request).await
+    } else if let Some(proposal) = proposal.filter(|_| is_post) {
+        proxy.vote(proposal, request).await
+    } else if is_post && path == "/api/v1/wallets" {
+        proxy.create_wallet(request).await
+    } else {
+        proxy.forward(request).await
+    }
+}
+
+async fn buffer(body: Body) -> Result<Bytes, Problem> {
+    to_bytes(body, MAX_BODY_BYTES).await.map_err(|error| {
+        let detail = format!("the body is incomplete or exceeds 1 MiB: {error}");
+        Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)
+    })
+}
+
+/// Sends a request on a new connection. If the server switches protocols, joins that connection to the caller's.
+async fn exchange(port: u16, mut request: Request) -> io::Result<Response> {
+    let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    stream.set_nodelay(true)?;
+    let handshake = http1::handshake::<_, Body>(TokioIo::new(stream));
+    let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
+    tokio::spawn(connection.with_upgrades());
+    let downstream = hyper::upgrade::on(&mut request);
+    let mut response = sender.send_request(request).await.map_err(io::Error::other)?;
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let upstream = hyper::upgrade::on(&mut response);
+        tokio::spawn(async move {
+            if let (Ok(caller), Ok(custody)) = tokio::join!(downstream, upstream) {
+                let (mut caller, mut custody) = (TokioIo::new(caller), TokioIo::new(custody));
+                drop(tokio::io::copy_bidirectional(&mut caller, &mut custody).await);
+            }
+        });
+    }
+    Ok(response.map(Body::new))
+}

@@ -1,0 +1,100 @@
+//! Starts the sandbox, and runs its jobs until it is stopped.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::regtest::ports::port_or_another;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::approvers::api_token;
+use crate::controls::{FEE_CACHE_MS, Monitor, Sandbox};
+use crate::proxy::{Job, Proxy};
+use crate::{Run, lifecycle};
+
+/// The file with the URL and the API token, for a shell to source.
+const ENVIRONMENT_FILE: &str = "sandbox.env";
+
+/// How often the miners and approvers look for work, and the server for blocks, in milliseconds.
+const TICK_MS: u64 = 500;
+
+/// Runs the sandbox until SIGINT or SIGTERM.
+pub(crate) fn run(root: &Path, options: &Run) {
+    let runtime = Runtime::new().expect("a runtime");
+    let port = port_or_another(options.port);
+    let listener = runtime.block_on(TcpListener::bind(("127.0.0.1", port))).expect("a free port");
+    // Passkeys need a host name.
+    let url = format!("http://localhost:{port}");
+    println!("Starting the sandbox: a server, four signers, litecoind and anvil.");
+    let mut monitor: Option<Monitor> = None;
+    let deployment = Deployment::initialize_with(root, |server| {
+        server.set_origin(&url);
+        server.set_timing(&format!("block_poll_ms = {TICK_MS}\nfee_cache_ms = {FEE_CACHE_MS}"));
+        monitor = Some(Box::new(server.monitor()));
+    });
+    let token = api_token(&deployment.desk.institution.initiator);
+    let environment = format!("export API={url}\nexport TOKEN={token}\n");
+    let (jobs, queue) = mpsc::channel();
+    let proxy = Proxy { server_port: deployment.server.port, token, jobs: jobs.clone() };
+    let mut sandbox = Sandbox::new(deployment, url, monitor.expect("a configured server"));
+    stop_on_signal(&runtime, jobs);
+    let router = proxy.into_router();
+    runtime.spawn(async move { axum::serve(listener, router).await });
+
+    let path = root.join(ENVIRONMENT_FILE);
+    let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
+    file.and_then(|mut file| file.write_all(environment.as_bytes())).expect("a file");
+    println!("\n{environment}\nThese lines are also in {}.", path.display());
+    if options.background {
+        println!("Stop the sandbox with `make stop` or `strongroom-sandbox stop`.");
+        lifecycle::release_caller();
+    } else {
+        println!("Stop the sandbox with Ctrl-C.");
+    }
+    work(&mut sandbox, &queue);
+    runtime.shutdown_background();
+    sandbox.stop();
+}
+
+/// Returns the URL of the sandbox in this directory, or `None` if the tour runs there.
+pub(crate) fn saved_url(root: &Path) -> Option<String> {
+    let environment = std::fs::read_to_string(root.join(ENVIRONMENT_FILE)).ok()?;
+    environment.lines().find_map(|line| line.strip_prefix("export API=")).map(str::to_owned)
+}
+
+fn stop_on_signal(runtime: &Runtime, jobs: Sender<Job>) {
+    let _context = runtime.enter();
+    let [mut interrupt, mut terminate] = [SignalKind::interrupt(), SignalKind::terminate()]
+        .map(|kind| signal(kind).expect("signals"));
+    runtime.spawn(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        drop(jobs.send(Job::Stop));
+    });
+}
+
+/// Runs jobs until [`Job::Stop`], and mines and approves between them. A panic fails only its job, and is logged.
+fn work(sandbox: &mut Sandbox, queue: &Receiver<Job>) {
+    let tick = Duration::from_millis(TICK_MS);
+    let mut attended = Instant::now();
+    loop {
+        match queue.recv_timeout(tick.saturating_sub(attended.elapsed())) {
+            Ok(Job::Run(job)) => drop(catch_unwind(AssertUnwindSafe(|| job(sandbox)))),
+            Ok(Job::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        if attended.elapsed() >= tick {
+            drop(catch_unwind(AssertUnwindSafe(|| sandbox.attend())));
+            attended = Instant::now();
+        }
+    }
+}

@@ -107,12 +107,13 @@ fn read_amount(
 ) -> Result<Option<Amount>, ApiError> {
     let Some(decimal) = decimal else { return Ok(units) };
     if units.is_some() {
-        return Err(ApiError::Malformed(format!("send `{field}` or `{field}_decimal`, not both")));
+        let problem = format!("send either this field or `{field}_decimal`, not both");
+        return Err(ApiError::invalid_field(field, problem));
     }
     decimal_places(&state.tokens(), asset)
         .and_then(|places| parse_amount(decimal, places))
         .map(Some)
-        .map_err(|error| ApiError::Malformed(format!("`{field}_decimal`: {error}")))
+        .map_err(|error| ApiError::invalid_field(&format!("{field}_decimal"), error))
 }
 
 fn index_mismatch() -> ApiError {
@@ -131,7 +132,7 @@ impl Application {
         let amount =
             self.bus().read(|state| read_amount(state, "amount", request.asset, amount))?;
         let amount = amount.ok_or_else(|| {
-            ApiError::Malformed("send `amount` in base units, or `amount_decimal`".to_owned())
+            ApiError::invalid_field("amount", "send it in base units, or send `amount_decimal`")
         })?;
         let native = request.asset.network().native_asset();
         let max_fee = (request.max_fee, request.max_fee_decimal.as_deref());
@@ -148,13 +149,16 @@ impl Application {
             self.require_account(caller, account)?;
             let owner = self.client_of(account);
             if request.client_id.is_some_and(|client| Some(client) != owner) {
-                let reason = "`account_id` isn't an account of `client_id`: send only one of them";
-                return Err(ApiError::Malformed(reason.to_owned()));
+                let problem = "not an account of `client_id`. Send only one of the two fields";
+                return Err(ApiError::invalid_field("account_id", problem));
             }
             return Ok(owner);
         }
         let Some(client) = request.client_id else {
-            return Err(ApiError::Malformed("send `client_id` or `account_id`".to_owned()));
+            return Err(ApiError::invalid_field(
+                "client_id",
+                "send either this field or `account_id`",
+            ));
         };
         let missing = || ApiError::NotFound { what: "client", id: client.to_string() };
         Self::require_client(caller, Some(client), missing)?;

@@ -228,8 +228,9 @@ impl Application {
                 .await;
         };
         if participants.is_some() || threshold.is_some() {
-            let reason = "`participants` and `threshold` describe a new key: omit them, or `key`";
-            return Err(ApiError::Malformed(reason.to_owned()));
+            let field = if participants.is_some() { "participants" } else { "threshold" };
+            let problem = "this field describes a new key, so omit either it or `key`";
+            return Err(ApiError::invalid_field(field, problem));
         }
         let wallet = WalletId(Uuid::now_v7());
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
@@ -258,9 +259,8 @@ impl Application {
     ) -> Result<views::WalletCreated, ApiError> {
         let network = wallet.network;
         if network.has_own_node() {
-            let reason =
-                format!("a wallet on {network} needs `key`: see docs/operate/lightning.md");
-            return Err(ApiError::Malformed(reason));
+            let problem = format!("required on {network}. Create it with `POST /api/v1/keys`");
+            return Err(ApiError::invalid_field("key", problem));
         }
         let participants =
             participants.map_or_else(|| self.bus().read(default_participants), Ok)?;
@@ -297,17 +297,17 @@ impl Application {
                 AddressOwner::Account(account)
             }
             (Some(_), Some(_)) | (None, None) => {
-                let reason = "send either `client_id` or `account_id`, to say who gets the address";
-                return Err(ApiError::Malformed(reason.to_owned()));
+                let problem = "send either this field or `account_id`, to say who gets the address";
+                return Err(ApiError::invalid_field("client_id", problem));
             }
         };
         let network = self.bus().read(|state| state.network_of(wallet));
         let has_node = network.is_some_and(Network::has_own_node);
         let amount = request.amount.filter(|amount| !amount.is_zero());
         if has_node != amount.is_some() {
-            let reason = "`amount` says how many satoshis an invoice asks for: it must be there \
-                           for an invoice, and not for an address on a chain";
-            return Err(ApiError::Malformed(reason.to_owned()));
+            let problem = "send a positive number of satoshis for an invoice, and omit it for an \
+                           on-chain address";
+            return Err(ApiError::invalid_field("amount", problem));
         }
         let given = self.give_address(&caller, idempotency, wallet, owner, has_node).await?;
         match network.zip(amount) {

@@ -137,7 +137,9 @@ async fn an_order_can_name_a_client_and_a_decimal_amount() {
         ("client_id", Value::Null),
         ("external_id", Value::Null),
     ] {
-        send(field, &with(&body, field, value)).await.is_problem(400, "malformed");
+        let response = send(field, &with(&body, field, value)).await;
+        response.is_problem(400, "malformed");
+        assert_eq!(response.body["params"]["field"], field, "{response:?}");
     }
     let first = send("first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
@@ -145,7 +147,7 @@ async fn an_order_can_name_a_client_and_a_decimal_amount() {
     let another = json!({ "asset": "litecoin-regtest/ltc", "client": client });
     assert!(server.post(&ian, "/accounts", "a", &another).await.status < 300);
     let ambiguous = send("second", &with(&body, "external_id", json!("w-2"))).await;
-    assert_eq!(ambiguous.body["reason"]["code"], "client_has_several_accounts_in_asset");
+    assert_eq!(ambiguous.body["reason_code"], "client_has_several_accounts_in_asset");
     assert_eq!(send("third", &body).await.body, first.body);
     server.stop().await;
 }

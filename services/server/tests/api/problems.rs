@@ -113,7 +113,7 @@ async fn a_refusal_contains_the_rules_id() {
     let second = server.post(&ian, &path, "9", &body).await;
     assert_eq!((second.status, second.text("address")), (first.status, first.text("address")));
     let other = server.post(&ian, "/accounts", "10", &json!({ "asset": "ethereum-dev/eth" })).await;
-    let body = json!({ "account": other.body["account"] });
+    let body = json!({ "account_id": other.body["account"] });
     let refused = server.post(&ian, &path, "11", &body).await;
     refused.is_problem(422, "refused/wallet_single_address");
     server.stop().await;

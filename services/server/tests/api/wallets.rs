@@ -36,7 +36,7 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     let mut body = json!({ "network": "litecoin-regtest", "label": "Hot" });
     // This log has only two signers.
     let refused = server.post(&ian, "/wallets", "default", &body).await;
-    assert_eq!(refused.body["reason"]["code"], "default_key_lacks_signers");
+    assert_eq!(refused.body["reason_code"], "default_key_lacks_signers");
     let key = server.get(&ian, &format!("/keys/{}", home.free_key)).await;
     body["participants"] = key.body["participants"].clone();
     let created = server.post(&ian, "/wallets", "w", &body).await;
@@ -50,7 +50,7 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     assert_eq!(wallet.body["wallet"]["proposal"], created.text("proposal"));
     let body = json!({ "account_id": home.account });
     let early = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
-    assert_eq!(early.body["reason"]["code"], "wallet_not_yet_active");
+    assert_eq!(early.body["reason_code"], "wallet_not_yet_active");
     server.stop().await;
 }
 
@@ -76,7 +76,9 @@ async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
     let second = server.post(&ian, &path, "a2", &owner).await;
     assert_eq!([first.text("path"), second.text("path")], ["0/1", "0/2"]);
     assert_eq!(first.text("account"), second.text("account"));
-    server.post(&ian, &path, "a3", &json!({})).await.is_problem(400, "malformed");
+    let ownerless = server.post(&ian, &path, "a3", &json!({})).await;
+    ownerless.is_problem(400, "malformed");
+    assert_eq!(ownerless.body["params"]["field"], "client_id");
 
     let body = json!({ "network": "ethereum-dev", "key": home.hsm_key });
     let wallet = server.post(&ian, "/wallets", "w2", &body).await.text("wallet");

@@ -278,10 +278,11 @@ function addFields(body, form, submitter) {
     const name = path.pop();
     const parent = () => path.reduce((object, step) => (object[step] ??= {}), body);
     const isList = field.name.endsWith("[]");
-    if (isList) parent()[name] ??= [];
+    // A list of optional checkboxes is left out unless one is checked.
+    if (isList && !field.matches("[type=checkbox][data-optional]")) parent()[name] ??= [];
     const isUnchosen = field.matches("[type=radio], [type=checkbox]") ? !field.checked : field.matches("button") && field !== submitter;
     if (isUnchosen || ("optional" in field.dataset && !field.value.trim())) continue;
-    if (isList) parent()[name].push(fieldValue(field));
+    if (isList) (parent()[name] ??= []).push(fieldValue(field));
     else parent()[name] = fieldValue(field);
   }
   return body;

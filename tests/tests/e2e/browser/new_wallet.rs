@@ -26,6 +26,9 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     browser.click_on("Ethereum dev");
     await_usable("Propose the wallet");
     browser.fill("Name", "Withdrawals");
+    // Untouched, these choices leave the key to the server.
+    browser.click_on("Advanced");
+    await_usable("How many must sign together");
     browser.click_on("Propose the wallet");
     await_usable("The wallet waits for approval.");
     // Other users approve, and signers make the key.

@@ -1,4 +1,5 @@
-//! Runs the commands of `docs/integrate/sandbox.md` against the sandbox, and tries each of its routes.
+//! Runs the commands of `docs/integrate/sandbox.md` against the sandbox, repeats its five calls through GraphQL, and
+//! tries each of its routes.
 
 #![expect(
     clippy::unwrap_used,
@@ -10,11 +11,14 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Output};
+use std::time::Instant;
 
 use serde_json::{Value, json};
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_sandbox::deployment::{ApiResponse, Client};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::ports::free_port;
+use strongroom_secrets::read_secret;
 use tempfile::TempDir;
 
 const GUIDE: &str = include_str!("../../docs/integrate/sandbox.md");
@@ -55,6 +59,14 @@ impl Sandbox {
             let response = request.bearer_auth(token).json(body).send().await.unwrap();
             ApiResponse { status: response.status().as_u16(), body: response.json().await.unwrap() }
         })
+    }
+
+    /// Runs a query or mutation of one field, and returns that field's value.
+    fn graphql(&self, token: &str, operation: &str, field: &str) -> Value {
+        let query = format!("{operation} {{ result: {field} }}");
+        let response = self.post_with(token, "/graphql", &json!({ "query": query })).ok();
+        assert!(response["errors"].is_null(), "{query}: {response}");
+        response["data"]["result"].clone()
     }
 
     fn control(&self, name: &str, body: &Value) -> ApiResponse {
@@ -129,15 +141,18 @@ fn a_wallet_waits_while_approvals_are_paused(sandbox: &Sandbox) {
     }
 }
 
-fn a_websocket_passes_through(sandbox: &Sandbox) {
+/// Subscribes to the entries after `position`, and reads them until one has an event of this type.
+fn a_subscription_delivers(sandbox: &Sandbox, position: &Value, event_type: &str) {
     let mut stream = TcpStream::connect(("127.0.0.1", sandbox.port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut exchange = |sent: &[u8], expected: &str| {
         stream.write_all(sent).unwrap();
+        let deadline = Instant::now().checked_add(TIMEOUT).unwrap();
         let mut received = Vec::new();
         while !received.ends_with(expected.as_bytes()) {
             let mut byte = [0];
-            stream.read_exact(&mut byte).unwrap();
+            let is_read = Instant::now() < deadline && stream.read_exact(&mut byte).is_ok();
+            assert!(is_read, "no {expected:?} in {}", String::from_utf8_lossy(&received));
             received.extend(byte);
         }
     };
@@ -147,10 +162,63 @@ fn a_websocket_passes_through(sandbox: &Sandbox) {
         Sec-WebSocket-Protocol: graphql-transport-ws\r\n\r\n";
     exchange(handshake.as_bytes(), "\r\n\r\n");
     let init = json!({ "type": "connection_init", "payload": { "token": sandbox.token } });
+    exchange(&text_frame(&init), "connection_ack");
+    let query = format!("subscription {{ events(after: {position}) {{ payload }} }}");
+    let subscribe = json!({ "id": "1", "type": "subscribe", "payload": { "query": query } });
+    exchange(&text_frame(&subscribe), event_type);
+}
+
+/// Encodes a message of at most 256 bytes as a WebSocket frame.
+fn text_frame(message: &Value) -> Vec<u8> {
     // Padding makes the 16-bit length the minimal encoding, and a mask of zeros changes nothing (RFC 6455, section 5.2).
-    let payload = format!("{:256}", init.to_string());
+    let payload = format!("{:256}", message.to_string());
     let head: &[u8] = &[0x81, 0xfe, 1, 0, 0, 0, 0, 0];
-    exchange(&[head, payload.as_bytes()].concat(), "connection_ack");
+    [head, payload.as_bytes()].concat()
+}
+
+/// Makes the guide's five calls through GraphQL, and follows the withdrawal with a subscription.
+fn the_five_calls_work_through_graphql(sandbox: &Sandbox) {
+    let api = sandbox.api();
+    let mutate = |field: &str| sandbox.graphql(&sandbox.token, "mutation", field);
+    let client = &mutate(r#"createClient(externalId: "user-18") { client }"#)["client"];
+
+    let created = mutate(r#"createWallet(network: "litecoin-regtest") { wallet }"#);
+    let wallet = &created["wallet"];
+    // The proxy delays only REST's response until the wallet is active.
+    let path = format!("/wallets/{}", text(&created, "wallet"));
+    api.wait(&path, TIMEOUT, |details| details["wallet"]["state"] == "active");
+
+    let given = mutate(&format!("deriveAddress(id: {wallet}, clientId: {client}) {{ address }}"));
+    sandbox.control("fund", &fund("litecoin-regtest/ltc", &text(&given, "address"), "2")).ok();
+
+    let order = mutate(&format!(
+        r#"requestTransfer(externalId: "w-2", clientId: {client}, walletId: {wallet},
+            asset: "litecoin-regtest/ltc", amountDecimal: "0.5", autoSign: false,
+            destination: "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup")
+            {{ transaction proposal position }}"#
+    ));
+    let released = mutate(&format!("signTransfer(id: {}) {{ state }}", order["transaction"]));
+    assert_eq!(released["state"], "awaiting_approval");
+    alice_approves_through_graphql(sandbox, &order["proposal"]);
+
+    a_subscription_delivers(sandbox, &order["position"], "transfer.confirmed");
+    let path = format!("/transactions/{}", text(&order, "transaction"));
+    api.wait(&path, TIMEOUT, |details| details["transaction"]["state"] == "confirmed");
+}
+
+/// Signs with Alice's key files, because the proxy signs only votes that arrive over REST.
+fn alice_approves_through_graphql(sandbox: &Sandbox, proposal: &Value) {
+    let users = sandbox.directory.path().join(".strongroom/users");
+    let token = std::fs::read_to_string(users.join("approver-1.token")).unwrap();
+    let passphrase = read_secret(&users.join("approver-1.passphrase")).unwrap();
+    let key = ApprovalKey::open(&users.join("approver-1.key"), &passphrase).unwrap();
+    let field = format!("proposal(proposal: {proposal}) {{ approvalMessage }}");
+    let message = text(&sandbox.graphql(token.trim(), "query", &field), "approvalMessage");
+    let (public_key, signature) = (json!(key.public_key()), json!(key.sign(&message)));
+    let field = format!(
+        r#"castVote(proposal: {proposal}, vote: "approve", key: {public_key}, signature: {signature}) {{ vote }}"#
+    );
+    assert_eq!(sandbox.graphql(token.trim(), "mutation", &field)["vote"], "approve");
 }
 
 #[test]
@@ -160,6 +228,7 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     let (transfer, address) = follow_the_guide(&sandbox);
     let details = api.get(&format!("/transactions/{transfer}")).ok();
     assert_eq!(details["transaction"]["state"], "confirmed");
+    the_five_calls_work_through_graphql(&sandbox);
 
     sandbox.control("settings", &json!({ "auto_mine": false })).ok();
     for network in ["litecoin-regtest", "ethereum-dev"] {
@@ -175,5 +244,4 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     assert!(text(&sandbox.control("invite", &json!({})).ok(), "url").contains("/enroll#"));
     assert!(api.page("/sign-in").contains("<html"));
     assert!(api.page("/sandbox/graphql").contains("GraphQL explorer"));
-    a_websocket_passes_through(&sandbox);
 }

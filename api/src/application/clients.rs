@@ -45,6 +45,10 @@ impl Application {
     ) -> Result<views::ClientCreated, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let CreateClient { external_id, kind, label } = request;
+        if external_id == Label::default_house_client() {
+            let problem = "it is reserved for the owner of omnibus addresses, so choose another";
+            return Err(ApiError::invalid_field("external_id", problem));
+        }
         let kind = kind.unwrap_or(AccountKind::Client);
         let client = ClientId::derive(&external_id);
         let response = json!({ "client": client, "external_id": external_id, "kind": kind });

@@ -255,11 +255,10 @@ impl Application {
         }))
     }
 
-    /// Returns whether an order failed because a concurrent request took its external ID. If so, first waits until the
-    /// index has that request, whose entry may not even be durable yet.
+    /// Returns whether a concurrent request may have caused an order's refusal, by taking its external ID or its
+    /// funds. If so, first waits until the index has that request, whose entry may not even be durable yet.
     pub(super) async fn lost_race(&self, failure: Option<&ApiError>) -> Result<bool, ApiError> {
-        let code = failure.and_then(ApiError::refusal).map(|refusal| refusal.code);
-        if code != Some(ErrorCode::ExternalIdConflict) {
+        if !matches!(failure, Some(ApiError::Refused(_))) {
             return Ok(false);
         }
         let head = self.bus().read(|state| state.head.position.get());

@@ -131,13 +131,10 @@ impl Application {
         }
         let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
-        // A client has one account in a token, which the first deposit opens if it doesn't exist
-        // yet.
-        let account = if asset.is_native() {
-            AccountId(Uuid::now_v7())
-        } else {
-            AccountId::derive(client, asset)
-        };
+        // Only further accounts in a native asset have random IDs. Auto-approvers know the derived one.
+        let derived = AccountId::derive(client, asset);
+        let is_further = asset.is_native() && self.client_of(derived).is_some();
+        let account = if is_further { AccountId(Uuid::now_v7()) } else { derived };
         let kind = request.kind.unwrap_or(AccountKind::Client);
         let command = Command::OpenAccount { account, client, asset, kind, user: caller.user };
         let response =
@@ -334,6 +331,11 @@ impl Application {
         // One address is enough at our own node, because it can have many invoices.
         let existing_path = if has_node { self.path_of(wallet, account).await? } else { None };
         let (address, path, full_path) = self.next_address(wallet, existing_path)?;
+        // Its owner may call contracts, and is credited with every payment to it.
+        if path == AddressPath::OMNIBUS && caller.clients.is_some() {
+            let reason = reasons::credential_limited_to_clients();
+            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
+        }
         let account = Some(account);
         let beyond_gap = self.is_beyond_gap(wallet).await?;
         let response = json!({

@@ -461,7 +461,7 @@ impl Pending {
                 Some(internal) => drop(pending.moving.insert(address(request, internal))),
                 None => {
                     pending.approved |=
-                        matches!(transfer, Transfer::Approved(_)) && !request.deferred
+                        matches!(transfer, Transfer::Approved(_)) && !request.deferred;
                 }
             }
         }

@@ -14,7 +14,6 @@ use strongroom_domain::{
 };
 use strongroom_projections::{ACCOUNTS, Filter, Page};
 use utoipa::ToSchema;
-use uuid::Uuid;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::post, views,

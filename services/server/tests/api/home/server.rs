@@ -148,7 +148,7 @@ impl Running {
         };
         let kind = header("content-type").unwrap_or_default();
         let retry_after = header("retry-after");
-        let request_id = header("request-id").expect("every response has a Request-Id");
+        let request_id = header("request-id").unwrap();
         let status = response.status().as_u16();
         let text = response.text().await.unwrap();
         let mut body = serde_json::from_str(&text).unwrap_or(Value::String(text));

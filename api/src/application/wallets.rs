@@ -332,7 +332,10 @@ impl Application {
         let existing_path = if has_node { self.path_of(wallet, account).await? } else { None };
         let (address, path, full_path) = self.next_address(wallet, existing_path)?;
         // Its owner may call contracts, and is credited with every payment to it.
-        if path == AddressPath::OMNIBUS && caller.clients.is_some() {
+        if path == AddressPath::OMNIBUS
+            && caller.clients.is_some()
+            && !self.is_assigned(wallet, path)
+        {
             let reason = reasons::credential_limited_to_clients();
             return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
@@ -345,6 +348,13 @@ impl Application {
         let derived = AddressDerived { address, path, account };
         let command = Command::DeriveAddress { wallet, derived };
         self.respond(caller, idempotency, command, response).await
+    }
+
+    fn is_assigned(&self, wallet: WalletId, path: AddressPath) -> bool {
+        self.bus().read(|state| {
+            let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+            active_wallet.is_some_and(|active_wallet| active_wallet.address_at(path).is_some())
+        })
     }
 
     /// Returns the client's account for deposits to the wallet, and opens it on first use. If the wallet's next address

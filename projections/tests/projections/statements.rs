@@ -161,7 +161,11 @@ async fn four_days() -> (Projections, tempfile::TempDir) {
     let other = ledger.open_for_another_client(1);
     for amount in [1, 2, 4] {
         ledger.wait(86_400);
-        ledger.book_transfer("fees", &[(LTC.account(), amount)], &[(other, amount)]);
+        ledger.book_transfer(
+            &format!("fee-{amount}"),
+            &[(LTC.account(), amount)],
+            &[(other, amount)],
+        );
     }
     read_model(&ledger).await
 }

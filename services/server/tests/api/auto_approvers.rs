@@ -16,7 +16,14 @@ use axum::{
 use serde_json::{Value, json};
 use strongroom_cli::{Approve, UserConfigFile};
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::{AccountId, Date, Network, Timestamp};
+use strongroom_domain::{
+    AccountId, Date, Network, Timestamp, UserId,
+    governance::{Role, User, UserChange},
+};
+use strongroom_domain_testkit::{
+    genesis::{quorum, user},
+    names::{key_of, public, sign},
+};
 use strongroom_eventlog::{Entry, Payload, leaf_hash};
 use strongroom_service::clock;
 use uuid::Uuid;
@@ -297,11 +304,40 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     for (number, (proposal, vote)) in expected.iter().enumerate() {
         assert_eq!(proxied.recorded_vote(proposal).await, *vote, "proposal {number}");
     }
-    // All its rejections share one alert.
-    let eve = proxied.home.token("eve");
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn an_auto_approvers_rejection_opens_an_alert() {
+    let home = ServerHome::new();
+    let bots = [0xe1, 0xe2].map(|id| UserId(Uuid::from_u128(id)));
+    let bot = |id| User { auto_approver: true, ..user(id, &[Role::Approver], &["bots"]) };
+    home.agree(bots.map(|id| UserChange::Enroll(bot(id))).into());
+    let payee = home.with_bus(async |bus| {
+        bus.change_policy(|policy| policy.book_transfers = quorum(2, "bots")).await;
+        bus.open_account(Network::LITECOIN_REGTEST).await
+    });
+    let server = home.serve().await;
+    let (from, to) = (home.account.to_string(), payee.to_string());
+    let order = json!({
+        "external_id": "trade", "order_date": Date::from_timestamp(clock::now()),
+        "from": { from: "5" }, "to": { to: "5" },
+    });
+    let body = json!({ "subject": { "book_transfer": order } });
+    let proposal = server.post(&home.token("ian"), "/proposals", "a", &body).await.text("proposal");
+    let token_file = home.path("bot.token").display().to_string();
+    let grant = ["--user", &bots[0].to_string(), "--role", "approver", "--out", &token_file];
+    home.say_token("issue", &grant).unwrap();
+    let (token, key) = (home.token("bot"), key_of(bots[0].0));
+    let shown = server.get(&token, &message_path(&proposal, "reject").replace("/api/v1", "")).await;
+    let signature = sign(&key, &shown.text("approval_message"));
+    let vote = json!({ "vote": "reject", "key": public(&key), "signature": signature });
+    let response = server.post(&token, &format!("/approvals/{proposal}"), "b", &vote).await;
+    assert!(response.status < 300, "{response:?}");
+
     let alerted = async {
         loop {
-            let alerts = proxied.server.get(&eve, "/alerts").await.body;
+            let alerts = server.get(&home.token("eve"), "/alerts").await.body;
             let mut open = alerts.as_array().unwrap().iter();
             if let Some(alert) = open.find(|alert| alert["job"] == "rejections") {
                 break alert.clone();
@@ -311,9 +347,8 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     };
     let alert = tokio::time::timeout(Duration::from_secs(90), alerted).await.unwrap();
     assert_eq!(alert["reason"]["code"], "auto_approver_rejected");
-    let named = alert["reason"]["params"]["proposal"].as_str().unwrap();
-    assert!(expected.contains(&(named.to_owned(), "reject")), "{alert}");
-    proxied.server.stop().await;
+    assert_eq!(alert["reason"]["params"]["proposal"], proposal);
+    server.stop().await;
 }
 
 #[tokio::test]

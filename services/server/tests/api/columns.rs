@@ -57,7 +57,8 @@ fn every_column_that_code_reads_exists() {
         let listed = Command::new("git").args(["ls-files", reader]).current_dir(&root).output();
         let files = String::from_utf8(listed.unwrap().stdout).unwrap();
         assert!(!files.is_empty(), "git tracks no file in {reader}");
-        for file in files.lines() {
+        // The API reference reads the OpenAPI document instead of rows.
+        for file in files.lines().filter(|file| *file != "console/src/reference.rs") {
             let source = fs::read_to_string(root.join(file)).unwrap();
             for call in accessor.captures_iter(&source) {
                 let name = &source[call.get_group(1).unwrap().range()];

@@ -64,9 +64,7 @@ impl HaltSetup {
 
 /// A wrong ID can't go unnoticed, because the signers then refuse the drill.
 fn reported_log(config: &UserConfigFile) -> Result<LogId> {
-    // The origin is `strongroom/<log>`, followed by a number after a rollback.
-    let checkpoint = config.get("/log/checkpoint")?;
-    let origin = checkpoint.get("origin").and_then(|origin| origin.as_str());
-    let log = origin.and_then(|origin| origin.split('/').nth(1)?.parse().ok());
+    let response = config.get("/governance")?;
+    let log = response.pointer("/governance/log").and_then(|log| log.as_str()?.parse().ok());
     log.context("the server didn't report the log's ID: add --log")
 }

@@ -446,10 +446,10 @@ fn each_call_is_booked_once_whatever_else_happens() {
 
 /// Both deposits need the same allowance. The effects of the other two calls would cancel out in one block.
 fn simultaneous_calls_take_turns(contracts: &Contracts) {
-    let wrap = contracts.request(&contracts.fund, "weth.deposit", ETHER, "eth");
-    contracts.call(&wrap);
+    let wrap = || contracts.request(&contracts.fund, "weth.deposit", ETHER, "eth");
+    contracts.call(&wrap());
     let unwrap = contracts.request(&contracts.fund, "weth.withdraw", ETHER, "weth");
-    let requests = [contracts.deposit_request(), contracts.deposit_request(), wrap, unwrap];
+    let requests = [contracts.deposit_request(), contracts.deposit_request(), wrap(), unwrap];
     for call in requests.map(|request| contracts.desk.start_transfer(&request)) {
         contracts.finish_call(&call, "confirmed");
     }

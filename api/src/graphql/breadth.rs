@@ -6,7 +6,9 @@ use std::{collections::HashMap, sync::Arc};
 use async_graphql::{
     Name, Positioned, ServerError, ServerResult, Value, Variables,
     extensions::{Extension, ExtensionContext, ExtensionFactory, NextParseQuery},
-    parser::types::{ExecutableDocument, Field, FragmentDefinition, Selection, SelectionSet},
+    parser::types::{
+        ExecutableDocument, Field, FragmentDefinition, OperationType, Selection, SelectionSet,
+    },
 };
 use strongroom_projections::PAGE_LIMIT;
 
@@ -18,6 +20,21 @@ const ALIASES: usize = 64;
 const DEEP: usize = 32;
 /// How many selections are counted. A query within the limits has far fewer.
 const LOOKED_AT: usize = 10_000;
+
+/// The most fields that introspection may return, by the estimates of [`INTROSPECTION_LISTS`]. The query that tools
+/// send takes about 300,000.
+const INTROSPECTED: usize = 500_000;
+/// The lists of the introspection schema, and about how many items each has. Types refer to each other, so nested lists
+/// multiply without end.
+const INTROSPECTION_LISTS: [(&str, usize); 7] = [
+    ("types", 256),
+    ("fields", 16),
+    ("args", 1),
+    ("enumValues", 4),
+    ("inputFields", 2),
+    ("interfaces", 2),
+    ("possibleTypes", 2),
+];
 
 /// Makes the check for each request.
 #[derive(Clone)]
@@ -37,6 +54,10 @@ struct Count<'a> {
     roots: usize,
     aliases: usize,
     looked_at: usize,
+    /// The fields with a long poll. Each would wait outside the request's one slot.
+    polls: usize,
+    introspected: usize,
+    is_introspecting: bool,
 }
 
 impl ExtensionFactory for Breadth {
@@ -57,8 +78,17 @@ impl Extension for Breadth {
         let document = next.run(context, query, variables).await?;
         for (_, operation) in document.operations.iter() {
             let fragments = &document.fragments;
-            let mut count =
-                Count { breadth: self, variables, fragments, roots: 0, aliases: 0, looked_at: 0 };
+            let mut count = Count {
+                breadth: self,
+                variables,
+                fragments,
+                roots: 0,
+                aliases: 0,
+                looked_at: 0,
+                polls: 0,
+                introspected: 0,
+                is_introspecting: false,
+            };
             let complexity = count.all(&operation.node.selection_set.node, 0, true);
             if complexity > self.complexity {
                 let reason = format!(
@@ -67,8 +97,11 @@ impl Extension for Breadth {
                 );
                 return Err(ServerError::new(reason, None));
             }
+            let is_subscription = operation.node.ty == OperationType::Subscription;
             let over = [
-                (count.roots, ROOTS, "fields of the root"),
+                (count.roots, if is_subscription { 1 } else { ROOTS }, "fields of the root"),
+                (count.polls, 1, "field that waits"),
+                (count.introspected, INTROSPECTED, "fields of the schema's description"),
                 (count.aliases, ALIASES, "aliases"),
                 (count.looked_at, LOOKED_AT, "selections"),
             ];
@@ -96,13 +129,7 @@ impl Count<'_> {
             let added = match &selection.node {
                 Selection::Field(field) => {
                     self.roots = self.roots.saturating_add(usize::from(root));
-                    let named = usize::from(field.node.alias.is_some());
-                    self.aliases = self.aliases.saturating_add(named);
-                    let inner = self.all(&field.node.selection_set.node, below, false);
-                    match self.rows(&field.node) {
-                        Some(rows) => rows.saturating_mul(inner),
-                        None => inner.saturating_add(1),
-                    }
+                    self.field(&field.node, below)
                 }
                 Selection::FragmentSpread(spread) => {
                     let named = self.fragments.get(&spread.node.fragment_name.node);
@@ -117,8 +144,32 @@ impl Count<'_> {
         complexity
     }
 
+    /// Counts a field, and returns its complexity. Introspection reads no rows, so it has a budget of its own.
+    fn field(&mut self, field: &Field, depth: usize) -> usize {
+        self.aliases = self.aliases.saturating_add(usize::from(field.alias.is_some()));
+        let is_poll = ["wait", "waitS"].iter().any(|name| field.get_argument(name).is_some());
+        self.polls = self.polls.saturating_add(usize::from(is_poll));
+        let begins_introspection =
+            !self.is_introspecting && ["__schema", "__type"].contains(&field.name.node.as_str());
+        self.is_introspecting |= begins_introspection;
+        let inner = self.all(&field.selection_set.node, depth, false);
+        let complexity =
+            self.rows(field).map_or(inner.saturating_add(1), |rows| rows.saturating_mul(inner));
+        if !begins_introspection {
+            return complexity;
+        }
+        self.is_introspecting = false;
+        self.introspected = self.introspected.saturating_add(complexity);
+        1
+    }
+
     /// How many rows the field may return, if it returns a list.
     fn rows(&self, field: &Field) -> Option<usize> {
+        if self.is_introspecting {
+            let list =
+                INTROSPECTION_LISTS.iter().find(|(name, _)| *name == field.name.node.as_str());
+            return list.map(|(_, items)| *items);
+        }
         if !self.breadth.lists.iter().any(|list| *list == *field.name.node) {
             return None;
         }

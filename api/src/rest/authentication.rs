@@ -15,7 +15,8 @@ use strongroom_domain::{ErrorCode, Refusal};
 use super::{Problem, Shared, operations, problem::render_for_caller};
 use crate::{
     access::network_of,
-    application::{Application, MAX_PSBT_BYTES},
+    application::MAX_PSBT_BYTES,
+    authorization::LoadShedding,
     caller::{Caller, Credential},
     concurrency::SlotOwner,
     failure::{ApiError, SignatureError},
@@ -65,9 +66,10 @@ pub async fn check(
     Ok(render_for_caller(&shared.application, &caller, response).await)
 }
 
-/// Checks whether the caller of a GraphQL query may use the route that one of its fields calls.
+/// Checks whether the caller of a GraphQL query may use the route that one of its fields calls. Each such field counts
+/// toward the caller's rate limit, like a REST request.
 pub async fn check_caller(
-    State(application): State<Application>,
+    State(Shared { application, rates, .. }): State<Shared>,
     caller: Caller,
     route: MatchedPath,
     request: Request,
@@ -75,6 +77,9 @@ pub async fn check_caller(
 ) -> Result<Response, Problem> {
     let operation = operation_of(request.method(), &route)?;
     let authorization = application.authorization();
+    if authorization.load(operation) != LoadShedding::NeverRefused {
+        rates.take(&caller)?;
+    }
     authorization.require(&caller, operation)?;
     let response = next.run(request).await;
     Ok(render_for_caller(&application, &caller, response).await)

@@ -7,6 +7,10 @@ use super::ApiError;
 
 /// Parses a JSON body.
 pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
+    // Serde would assign an array's items to a struct's fields by position.
+    if bytes.trim_ascii_start().starts_with(b"[") {
+        return Err(ApiError::Malformed("the body is an array. Send one JSON object".to_owned()));
+    }
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
         if error.inner().is_data() {

@@ -3,7 +3,10 @@
 //! event, its `apply` function.
 
 use crate::{
-    LoggedEvent, Rows, error::RunError, projection::stored_number, projections::PROJECTIONS,
+    LoggedEvent, Rows,
+    error::RunError,
+    projection::{AppliedEntry, stored_number},
+    projections::PROJECTIONS,
 };
 use rusqlite::{Connection, params};
 use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
@@ -16,6 +19,10 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    pub(crate) const fn applied(&self) -> AppliedEntry {
+        AppliedEntry { head: self.recorded.head, time: self.recorded.time }
+    }
+
     fn events(&self) -> impl Iterator<Item = LoggedEvent<'_>> {
         let command = &self.recorded.command;
         let actor = self.actor.as_str();
@@ -52,9 +59,10 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
             let reason = format!("it can't follow entry {}", head.position);
             return Err(RunError::Misfit { position, reason });
         }
+        let applied = entry.applied();
         for logged in entry.events() {
             for projection in PROJECTIONS {
-                (projection.apply)(&Rows::new(db, projection, position), &logged)
+                (projection.apply)(&Rows::new(db, projection, applied), &logged)
                     .map_err(|error| error.at(position))?;
             }
         }

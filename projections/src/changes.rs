@@ -56,7 +56,9 @@ impl Changes {
         actor: String,
     ) -> Result<Vec<RowChange>, RunError> {
         let position = recorded.head.position;
-        apply::batch(&self.db, &[Entry { recorded, actor }])?;
+        let entry = Entry { recorded, actor };
+        let applied = entry.applied();
+        apply::batch(&self.db, &[entry])?;
         let written = mem::take(&mut *self.written.lock().unwrap_or_else(PoisonError::into_inner));
         let mut changes = Vec::new();
         for (table, row) in written {
@@ -65,7 +67,7 @@ impl Changes {
             else {
                 continue;
             };
-            let rows = Rows::new(&self.db, projection, position);
+            let rows = Rows::new(&self.db, projection, applied);
             let content = rows.numbered(row).map_err(|error| error.at(position))?;
             changes.push(RowChange {
                 projection: projection.name,

@@ -69,7 +69,7 @@ pub enum Kind {
     Json,
     /// JSON with these fields.
     Object(&'static [Column]),
-    /// Any number of such objects. No projection stores them: the API adds them to the rows that it returns.
+    /// A list of such objects.
     Objects(&'static [Column]),
     /// All rows of another projection that have this row's key in a column of the same name.
     Rows(&'static Projection),
@@ -280,13 +280,13 @@ impl Column {
             Kind::OneOf(values) => value.as_str().filter(|text| values.contains(text)).map(text),
             Kind::Integer => value.as_i64().map(Cell::Integer),
             Kind::Boolean => value.as_bool().map(|is_true| Cell::Integer(is_true.into())),
-            Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) => {
+            Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) | Kind::Objects(_) => {
                 // The server and the audit tool must write the same text. Without this, the order of
                 // fields depends on a feature of serde_json that other crates can enable.
                 value.sort_all_objects();
                 Some(Cell::Text(value.to_string()))
             }
-            Kind::Objects(_) | Kind::Rows(_) => None,
+            Kind::Rows(_) => None,
         };
         cell.ok_or_else(|| ColumnError::WrongKind { column: self.name, value: value.to_string() })
     }

@@ -40,6 +40,7 @@
 //! - [`Projection`]: a table's columns, and how events change its rows. [`PROJECTIONS`] lists all
 //! - [`Projections`]: a file (`read.db`) that [`Projections::run`] keeps up to date with a log
 //! - [`View`]: reads a snapshot of it
+//! - [`ObjectType`]: the public form of a projection's rows. [`EVENTS`] records their changes
 //! - [`Changes`]: feeds other databases
 //! - [`evidence`]: makes reports for auditors
 
@@ -48,6 +49,7 @@ mod changes;
 mod column;
 mod error;
 pub mod evidence;
+mod objects;
 mod projection;
 mod projections;
 mod read_model;
@@ -62,6 +64,7 @@ mod view;
 pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
 pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
+pub use objects::*;
 pub use projection::{LoggedEvent, Owner, Projection, Rows};
 pub use projections::*;
 pub use read_model::Projections;

@@ -1,12 +1,18 @@
 //! A projection is a table that is computed from the log: its columns, and the function that updates its
 //! rows for each event.
 
-use crate::{Column, Kind, Row, RowMisfit, error::ApplyError, search};
+use crate::{
+    Column, Kind, ObjectType, Row, RowMisfit,
+    error::ApplyError,
+    objects::{LOG_POSITION, UPDATED_AT},
+    projections::record_change,
+    search,
+};
 use rusqlite::{Connection, params_from_iter, types::Value as Cell};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::fmt::{Display, Write as _};
 use strongroom_domain::{
-    Command, Event, Head, Position, Stream, Timestamp,
+    Command, Digest, Event, Head, Stream, Timestamp,
     labels::{LabelEvent, LabelTarget},
 };
 
@@ -154,28 +160,58 @@ impl Projection {
     }
 }
 
+/// The log entry that is being applied.
+#[derive(Clone, Copy)]
+pub(crate) struct AppliedEntry {
+    pub(crate) head: Head,
+    pub(crate) time: Timestamp,
+}
+
+impl AppliedEntry {
+    /// Derives a UUIDv8 for something that has no ID in the log. `kind` and `key` identify it within the entry.
+    ///
+    /// The ID depends on the entry's hash, so it is the same on every host, and isn't reused after a rollback. It
+    /// starts with the position, which keeps the writes to its index local.
+    pub(crate) fn derive_id(self, kind: &str, key: &str) -> String {
+        let digest =
+            Digest::tagged("strongroom/object/v1", &[&self.head.leaf.to_string(), kind, key]);
+        let position = self.head.position.get().to_be_bytes().into_iter().skip(2);
+        let mut bytes = [0; 16];
+        for (to, from) in bytes.iter_mut().zip(position.chain(digest.0)) {
+            *to = from;
+        }
+        uuid::Builder::from_custom_bytes(bytes).into_uuid().to_string()
+    }
+}
+
 /// A projection's rows while an event is applied.
+///
+/// If the rows are API objects, each write also maintains `updated_at` and `log_position`, and records an event.
 #[derive(Clone, Copy)]
 pub struct Rows<'a> {
     db: &'a Connection,
     projection: &'static Projection,
-    position: Position,
+    entry: AppliedEntry,
 }
 
 impl<'a> Rows<'a> {
     pub(crate) const fn new(
         db: &'a Connection,
         projection: &'static Projection,
-        position: Position,
+        entry: AppliedEntry,
     ) -> Self {
-        Self { db, projection, position }
+        Self { db, projection, entry }
     }
 
     /// The rows of another projection: to read them, or to fill a projection that has no `apply` function of its own. Projections before this
     /// one in [`crate::PROJECTIONS`] contain the event already.
     #[must_use]
     pub const fn for_projection(&self, projection: &'static Projection) -> Self {
-        Self { db: self.db, projection, position: self.position }
+        Self { db: self.db, projection, entry: self.entry }
+    }
+
+    pub(crate) const fn entry(&self) -> AppliedEntry {
+        self.entry
     }
 
     /// For what an `apply` function can't read row by row.
@@ -184,7 +220,13 @@ impl<'a> Rows<'a> {
     }
 
     /// Adds a row. Optional columns can be left out.
-    pub fn insert(&self, row: Value) -> Result<(), ApplyError> {
+    pub fn insert(&self, mut row: Value) -> Result<(), ApplyError> {
+        if let Some(object) = ObjectType::for_projection(self.projection) {
+            let names = [object.id_column(), "client"].into_iter();
+            let identity = names.filter_map(|name| Some((name.to_owned(), row.get(name)?.clone())));
+            record_change(self, object, &Row(identity.collect()), None, false)?;
+            row = joined(row, self.version_columns());
+        }
         let (names, values): (Vec<_>, Vec<_>) = self.projection.cells(row)?.into_iter().unzip();
         let sql = format!(
             "INSERT INTO [{}] (position, [{}]) VALUES (?{})",
@@ -192,7 +234,7 @@ impl<'a> Rows<'a> {
             names.join("], ["),
             ", ?".repeat(names.len())
         );
-        let position = Cell::Integer(stored_number(self.position.get()));
+        let position = Cell::Integer(stored_number(self.entry.head.position.get()));
         let values = std::iter::once(position).chain(values);
         self.db.prepare_cached(&sql)?.execute(params_from_iter(values))?;
         Ok(())
@@ -200,11 +242,16 @@ impl<'a> Rows<'a> {
 
     /// Changes some columns of a row, which must exist.
     pub fn update(&self, key: &[&dyn Display], changes: Value) -> Result<(), ApplyError> {
-        let (names, mut values): (Vec<_>, Vec<_>) =
-            self.projection.cells(changes)?.into_iter().unzip();
-        if names.is_empty() {
+        let mut cells = self.projection.cells(changes)?;
+        if cells.is_empty() {
             return Ok(());
         }
+        if let Some(object) = ObjectType::for_projection(self.projection)
+            && self.record_overwritten(object, key, &cells)?
+        {
+            cells.extend(self.projection.cells(self.version_columns())?);
+        }
+        let (names, mut values): (Vec<_>, Vec<_>) = cells.into_iter().unzip();
         let name = self.projection.name;
         let condition = self.projection.key_condition();
         let sql = format!("UPDATE [{name}] SET [{}] = ? WHERE {condition}", names.join("] = ?, ["));
@@ -213,6 +260,63 @@ impl<'a> Rows<'a> {
             1 => Ok(()),
             _ => Err(self.missing(key)),
         }
+    }
+
+    /// Records an event if writing `cells` changes a field of the object, and returns whether it does.
+    fn record_overwritten(
+        &self,
+        object: &ObjectType,
+        key: &[&dyn Display],
+        cells: &[(&'static str, Cell)],
+    ) -> Result<bool, ApplyError> {
+        let fields = || cells.iter().filter(|(name, _)| object.field_name(name).is_some());
+        if fields().next().is_none() {
+            return Ok(false);
+        }
+        // Only these columns are read, because a whole row can contain a policy or a thousand legs.
+        let client = self.projection.owner.and(self.projection.column("client"));
+        let names = [object.id_column(), LOG_POSITION.name].into_iter();
+        let names = names.chain(client.map(|column| column.name));
+        let mut stored = self.read_columns(key, names.chain(fields().map(|(name, _)| *name)))?;
+        let mut previous = Map::new();
+        for (name, cell) in fields() {
+            let old = stored.get(name);
+            let old_cell = self.projection.column(name).map(|column| column.to_cell(old.clone()));
+            if !matches!(old_cell, Some(Ok(old_cell)) if old_cell == *cell) {
+                previous.insert((*name).to_owned(), old.clone());
+            }
+        }
+        if previous.is_empty() {
+            return Ok(false);
+        }
+        let is_repeated = stored.get(LOG_POSITION.name) == self.entry.head.position.get();
+        // An event shows the object before and after, so one that changes owners belongs to neither client.
+        if previous.contains_key("client") {
+            stored.set("client", Value::Null);
+        }
+        record_change(self, object, &stored, Some(previous), is_repeated)?;
+        Ok(true)
+    }
+
+    /// Reads some stored columns of a row, which must exist.
+    fn read_columns(
+        &self,
+        key: &[&dyn Display],
+        names: impl Iterator<Item = &'static str>,
+    ) -> Result<Row, ApplyError> {
+        let columns: Vec<_> = names.filter_map(|name| self.projection.column(name)).collect();
+        let names: Vec<_> = columns.iter().map(|column| column.name).collect();
+        let (table, condition) = (self.projection.name, self.projection.key_condition());
+        let sql = format!("SELECT [{}] FROM [{table}] WHERE {condition}", names.join("], ["));
+        let mut statement = self.db.prepare_cached(&sql)?;
+        let mut rows = statement.query(params_from_iter(text_cells(key)))?;
+        let stored = rows.next()?.ok_or_else(|| self.missing(key))?;
+        to_row(stored, columns.into_iter().zip(0..))
+    }
+
+    fn version_columns(&self) -> Value {
+        let position = self.entry.head.position.get();
+        json!({ UPDATED_AT.name: self.entry.time, LOG_POSITION.name: position })
     }
 
     /// Changes a row, which must exist, depending on what it contains. `change` fails if the
@@ -275,15 +379,9 @@ impl<'a> Rows<'a> {
         let mut statement = self.db.prepare_cached(&sql)?;
         let mut rows = statement.query(params_from_iter(values))?;
         let Some(stored) = rows.next()? else { return Ok(None) };
-        let mut row = Row::default();
-        row.set("position", stored.get::<_, i64>("position")?);
         let columns = self.projection.columns.iter().filter(|column| column.is_stored());
-        for (column, index) in columns.zip(FIRST_OWN_COLUMN..) {
-            let value = column
-                .to_json(stored.get(index)?)
-                .map_err(|error| ApplyError::Misfit(error.to_string()))?;
-            row.set(column.name, value);
-        }
+        let mut row = to_row(stored, columns.zip(FIRST_OWN_COLUMN..))?;
+        row.set("position", stored.get::<_, i64>("position")?);
         Ok(Some(row))
     }
 
@@ -291,6 +389,19 @@ impl<'a> Rows<'a> {
     pub(crate) fn missing(&self, key: &[&dyn Display]) -> ApplyError {
         ApplyError::Misfit(format!("there is no {} {}", self.projection.row, describe_key(key)))
     }
+}
+
+/// Converts a query's result. Each column comes with the index of its cell.
+fn to_row(
+    stored: &rusqlite::Row<'_>,
+    columns: impl Iterator<Item = (&'static Column, usize)>,
+) -> Result<Row, ApplyError> {
+    let mut row = Row::default();
+    for (column, index) in columns {
+        let value = column.to_json(stored.get(index)?);
+        row.set(column.name, value.map_err(|error| ApplyError::Misfit(error.to_string()))?);
+    }
+    Ok(row)
 }
 
 /// Joins the columns of two objects, so that one statement writes them. Each statement writes the whole row again.

@@ -65,6 +65,10 @@ impl ProjectionStage {
 
     async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
         self.wanted.send_modify(|wanted| *wanted = position.max(*wanted));
+        self.observe(position, deadline).await
+    }
+
+    async fn observe(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
         let mut heads = self.head.subscribe();
         let has_entry = heads.wait_for(|head| head.position.get() >= position);
         // The sender lives as long as this handle, so only the deadline ends the wait early.
@@ -125,6 +129,18 @@ impl Projections {
     /// Waits until snapshots contain the entry at `position`.
     pub async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
         self.committed.wait_for(position, deadline).await
+    }
+
+    /// Like [`Self::wait_for`], but doesn't hasten the commit, which takes up to a second on a busy log. For readers
+    /// that follow every entry, and would otherwise cause a commit for each.
+    pub async fn await_commit(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
+        self.committed.observe(position, deadline).await
+    }
+
+    /// Empties the projections if they belong to another history, as after a rollback. Until this or [`Self::run`] has
+    /// done so, readers would take their entries for those of `log`.
+    pub async fn check_history(&self, log: &dyn ReadLog) -> Result<(), RunError> {
+        self.matching_head(log).await.map(drop)
     }
 
     /// Reads one snapshot. Blocks, so async code must use [`Self::read`].

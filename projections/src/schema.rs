@@ -9,7 +9,7 @@ use strongroom_store::open_read_only;
 /// "SRrm". Distinguishes a read model from other SQLite files.
 const APPLICATION_ID: i32 = 0x5352_726d;
 /// How many prepared statements a connection keeps, so that SQLite doesn't parse them again.
-const STATEMENT_CACHE_SIZE: usize = 128;
+const STATEMENT_CACHE_SIZE: usize = 256;
 /// The writing connection's cache, in KiB. If the changes of a transaction don't fit, SQLite writes pages several times.
 const WRITER_CACHE_KIB: i32 = 32 * 1024;
 

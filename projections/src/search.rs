@@ -269,8 +269,9 @@ mod tests {
     fn any_part_of_the_current_name_finds_a_client() {
         let db = schema::temporary().unwrap();
         db.execute_batch(
-            "INSERT INTO clients (position, client, label, created_at)
-             VALUES (1, '00000000-0000-4000-8000-00000a7f3c21', 'Former', ''), (2, 'b', 'Other', '');
+            "INSERT INTO clients (position, client, label, created_at, status, updated_at, log_position)
+             VALUES (1, '00000000-0000-4000-8000-00000a7f3c21', 'Former', '', '', '', 1),
+                    (2, 'b', 'Other', '', '', '', 2);
              UPDATE clients SET label = 'Müller & Söhne' WHERE position = 1",
         )
         .unwrap();

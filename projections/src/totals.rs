@@ -9,10 +9,10 @@ use strongroom_domain::{Amount, Asset, wallet::Tier};
 /// Counters and their queries. `strongroom_commands::reconciliation::counters` uses the same names, to compare them.
 const COUNTS: [(&str, &str); 9] = [
     ("accounts", "SELECT count(*) FROM accounts"),
-    ("wallets", "SELECT count(*) FROM wallets WHERE state = 'active'"),
+    ("wallets", "SELECT count(*) FROM wallets WHERE state IN ('active', 'retired')"),
     ("transfers", "SELECT count(*) FROM transfers"),
     ("proposals", "SELECT count(*) FROM proposals"),
-    ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'open'"),
+    ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'pending'"),
     ("deposits", "SELECT count(*) FROM deposits"),
     ("keys", "SELECT count(*) FROM keys"),
     ("signers", "SELECT count(*) FROM signers"),

@@ -167,6 +167,18 @@ impl<'a> View<'a> {
         filter: &Filter,
         page: Page,
     ) -> Result<RowPage, QueryError> {
+        let (rows, has_more) = self.numbered_page(projection, filter, page)?;
+        let last = rows.last().map(|(number, _)| *number);
+        Ok(RowPage { rows: rows.into_iter().map(|(_, row)| row).collect(), last, has_more })
+    }
+
+    /// Reads a page's rows with their numbers, and returns whether more follow.
+    pub(crate) fn numbered_page(
+        &self,
+        projection: &'static Projection,
+        filter: &Filter,
+        page: Page,
+    ) -> Result<(Vec<(u64, Row)>, bool), QueryError> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
         let narrowing =
             self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
@@ -193,8 +205,7 @@ impl<'a> View<'a> {
             rows.extend(self.with_step_limit(MAX_THOUSAND_STEPS, select)?);
         }
         let has_more = page.cut(&mut rows);
-        let last = rows.last().map(|(number, _)| *number);
-        Ok(RowPage { rows: rows.into_iter().map(|(_, row)| row).collect(), last, has_more })
+        Ok((rows, has_more))
     }
 
     /// Returns the conditions for a filter's search and its days.
@@ -714,8 +725,8 @@ mod tests {
         let db = schema::temporary().unwrap();
         for (position, value) in (1..).zip([Some("9"), None, Some("100"), Some("0"), None]) {
             let sql = "INSERT INTO deposits (position, deposit, value, seen_at, wallet, account, address, asset,
-                         amount, origin, locator, block_height, block_hash, state, changed_at)
-                       VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '')";
+                         amount, origin, locator, block_height, block_hash, state, changed_at, client, updated_at, log_position)
+                       VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '', '', '', ?1)";
             db.execute(sql, (position, value)).unwrap();
         }
         let filter = Filter::default().sorted_by("value", None);

@@ -2,8 +2,10 @@
 
 use crate::{
     ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, RowMisfit, Rows,
+    objects::{LOG_POSITION, UPDATED_AT},
 };
-use serde_json::json;
+use serde_json::{Value, json};
+use std::fmt::Display;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
     account::{AccountEvent as E, AccountKind, JournalEntry, LedgerAccount},
@@ -16,6 +18,12 @@ pub const SIDES: &[Column] = &[
     Column::amount("credits", "The sum of everything that was booked on the credit side."),
 ];
 
+/// Returns the ID of an account's client, or null if the account doesn't exist.
+pub(super) fn account_owner(rows: &Rows<'_>, account: &dyn Display) -> Result<Value, ApplyError> {
+    let account = rows.for_projection(&ACCOUNTS).find(&[account])?;
+    Ok(account.map(|account| account.get("client").clone()).unwrap_or_default())
+}
+
 /// The values of an account's `kind`.
 pub(super) const ACCOUNT_KINDS: &[&str] = &[AccountKind::Client.name(), AccountKind::House.name()];
 
@@ -27,7 +35,7 @@ pub static ACCOUNTS: Projection = Projection {
     key: &["account"],
     owner: Some(Owner::Client),
     columns: &[
-        Column::id("account", "The account's id.").found_by(Lookup::ShortId),
+        Column::id("account", "The account's ID.").found_by(Lookup::ShortId),
         Column::text("label", "Own funds", "What users call the account.")
             .found_by(Lookup::Part)
             .optional()
@@ -47,9 +55,13 @@ pub static ACCOUNTS: Projection = Projection {
              proof of reserves counts as owed. It never changes.",
         )
         .filterable(),
+        Column::boolean(
+            "restricted",
+            "Whether it contains a deposit that compliance officers hold. The client can't spend it.",
+        ),
         Column::amount(
             "total",
-            "The balance. In a client account, what the institution owes the client.",
+            "The balance in base units. In a client account, what the institution owes the client.",
         ),
         Column::amount("locked", "The part of `total` that is set aside for open transfers."),
         Column::amount(
@@ -60,8 +72,8 @@ pub static ACCOUNTS: Projection = Projection {
         Column::amount("available", "The part of `total` that new transfers can use."),
         Column::amount(
             "overdraft",
-            "What the client owes the institution. This happens if the client spent a deposit and \
-             the blockchain took the deposit back afterwards.",
+            "What the client owes the institution. This happens if a reorg reverts a deposit \
+             that the client has spent.",
         ),
         Column::object("claim_booked", SIDES, "The postings behind `total`: credits minus debits."),
         Column::object(
@@ -69,6 +81,8 @@ pub static ACCOUNTS: Projection = Projection {
             SIDES,
             "The postings behind `overdraft`: debits minus credits.",
         ),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -107,7 +121,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "account": id, "opened_at": logged.time, "client": opened.client,
                 "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
                 "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
-                "frozen": zero, "kind": opened.kind,
+                "frozen": zero, "kind": opened.kind, "restricted": false,
             }))
         }
         E::Posted(posted) => book(rows, &posted.entries),
@@ -124,7 +138,8 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::FrozenChanged(changed) => {
             change_account(rows, id, |row| row.change_amount(&["frozen"], |_| Some(changed.frozen)))
         }
-        E::Restricted(_) | E::NameRequested(_) => Ok(()),
+        E::Restricted(_) => rows.update(&[&id], json!({ "restricted": true })),
+        E::NameRequested(_) => Ok(()),
     }
 }
 

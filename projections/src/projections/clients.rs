@@ -1,7 +1,10 @@
 //! Clients of the institution.
 
 use super::accounts::ACCOUNT_KINDS;
-use crate::{ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows};
+use crate::{
+    ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows,
+    objects::{LOG_POSITION, UPDATED_AT},
+};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
@@ -17,8 +20,8 @@ pub static CLIENTS: Projection = Projection {
     key: &["client"],
     owner: Some(Owner::Client),
     columns: &[
-        Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
-        Column::text("external_id", "user-17", "The client's ID in the institution's own systems. Empty if it was created with its first account.")
+        Column::id("client", "The client's ID.").found_by(Lookup::ShortId).filterable(),
+        Column::text("external_id", "user-17", "The client's ID in the institution's own systems. Null if it was created with its first account.")
             .filterable()
             .optional(),
         Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
@@ -26,18 +29,17 @@ pub static CLIENTS: Projection = Projection {
         Column::one_of(
             "kind",
             ACCOUNT_KINDS,
-            "The kind of all its accounts. `house`: this ID is the institution itself. Empty until it is created or has an account.",
+            "The kind of all its accounts. `house`: this ID is the institution itself. Null until it is created or has an account.",
         )
         .filterable()
         .optional(),
         Column::one_of(
             "status",
-            &["active", "closed"],
-            "`active`: due diligence is done. `closed`: the relationship has ended. Empty if the client \
-             has only applied.",
+            &["pending", "active", "closed"],
+            "The result of due diligence. `pending`: there is none yet, which restricts the client only \
+             if the policy requires one. `active`: it has passed. `closed`: the relationship has ended.",
         )
-        .filterable()
-        .optional(),
+        .filterable(),
         Column::text("class", "basic", "The client's class, to which rules of the policy can apply.")
             .filterable()
             .optional(),
@@ -55,6 +57,8 @@ pub static CLIENTS: Projection = Projection {
             "SELECT json_group_array(json_array(asset, total)) FROM accounts
              WHERE accounts.client = clients.client AND total <> '0'",
         ),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -72,7 +76,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         return Ok(());
     };
     if rows.find(&[&client])?.is_none() {
-        rows.insert(json!({ "client": client, "created_at": logged.time }))?;
+        rows.insert(json!({ "client": client, "created_at": logged.time, "status": "pending" }))?;
     }
     rows.update(&[&client], changes)
 }

@@ -1,11 +1,18 @@
 //! Deposits, from the block in which they appear until they are the client's.
 
-use super::prices::{CURRENCY, VALUE, valuation, value_columns};
-use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS};
+use super::{
+    accounts::account_owner,
+    prices::{CURRENCY, VALUE, valuation, value_columns},
+};
+use crate::{
+    ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    objects::{LOG_POSITION, UPDATED_AT},
+    projection::joined,
+};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
-    deposit::{DepositEvent as E, SeenAgain},
+    deposit::{DepositEvent as E, DepositSeen, SeenAgain},
 };
 
 pub static DEPOSITS: Projection = Projection {
@@ -15,13 +22,12 @@ pub static DEPOSITS: Projection = Projection {
     key: &["deposit"],
     owner: Some(Owner::Account),
     columns: &[
-        Column::id("deposit", "The deposit's id.").found_by(Lookup::ShortId),
+        Column::id("deposit", "The deposit's ID.").found_by(Lookup::ShortId),
         Column::time("seen_at", "When the server first saw the deposit.").found_by(Lookup::Days),
         Column::id("wallet", "The wallet at which the deposit arrived.").found_by(Lookup::Through(&WALLETS)).filterable(),
         Column::id("account", "The account to which the deposit belongs.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
         Column::id("client", "The client whose account it is.")
-            .computed("SELECT client FROM accounts WHERE accounts.account = deposits.account")
-            .optional(),
+            .filterable(),
         Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
@@ -33,14 +39,14 @@ pub static DEPOSITS: Projection = Projection {
             .optional(),
         Column::address("address", "The address at which the deposit arrived.").found_by(Lookup::Whole)
         .filterable(),
-        Column::asset("asset", "What was paid.").filterable(),
-        Column::amount("amount", "How much was paid."),
+        Column::asset("asset", "The asset, as `/assets` lists it.").filterable(),
+        Column::amount("amount", "The amount in base units."),
         VALUE,
         CURRENCY,
         Column::json(
             "source_addresses",
             r#"["rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs"]"#,
-            "The addresses that paid. Empty if the server's node can't tell, or if there are too many.",
+            "The addresses that paid. Null if the server's node can't tell, or if there are too many.",
         )
         .optional(),
         Column::one_of(
@@ -59,8 +65,17 @@ pub static DEPOSITS: Projection = Projection {
              deposit, `<block hash>#<address>#<asset>`.",
         )
         .filterable(),
+        Column::hash("txid", "The ID of the on-chain transaction, without `0x`. Null for a balance deposit.")
+            .filterable()
+            .optional(),
+        Column::integer(
+            "output_index",
+            "The number of the transaction's output, or of a token transfer's log in its block. Null if \
+             the network has neither.",
+        )
+        .optional(),
         Column::integer("block_height", "The number of the block that contains the payment."),
-        Column::hash("block_hash", "That block's hash."),
+        Column::hash("block_hash", "The hash of the block that contains the payment."),
         Column::integer(
             "confirmations",
             "How many blocks had confirmed the payment when it reached the required depth.",
@@ -72,11 +87,13 @@ pub static DEPOSITS: Projection = Projection {
             "`confirming`: waits for more blocks. `pending_screening`: waits for observers or compliance. \
              `credited`: the client has the money. \
              `returned`, `seized`: compliance officers decided that it goes back, or to an authority. \
-             `reverted`: the blockchain dropped the payment again.",
+             `reverted`: a reorg removed the payment. It returns to `confirming` if it reappears.",
         )
         .filterable()
         .sortable(),
         Column::time("changed_at", "When the state last changed.").sortable(),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -85,39 +102,53 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
-    let set_state = |state: &str, changes: Value| {
-        rows.update(&[&id], changes)?;
-        rows.update(&[&id], json!({ "state": state, "changed_at": logged.time }))
+    let in_state = |state: &str, changes: Value| {
+        joined(changes, json!({ "state": state, "changed_at": logged.time }))
     };
-    match event {
-        E::DepositSeen(seen) => rows.insert(json!({
-            "deposit": id, "seen_at": logged.time, "wallet": seen.wallet,
-            "account": seen.account, "address": seen.address, "asset": seen.asset,
-            "amount": seen.amount, "origin": seen.origin.name(), "locator": seen.locator,
-            "block_height": seen.block.height, "block_hash": seen.block.hash,
-            "state": "confirming", "changed_at": logged.time,
-        })),
+    let changes = match event {
+        E::DepositSeen(seen) => {
+            let columns = json!({
+                "deposit": id, "seen_at": logged.time, "origin": seen.origin.name(),
+                "locator": seen.locator,
+            });
+            let columns = joined(joined(columns, location(seen)), payment(rows, logged, seen)?);
+            return rows.insert(in_state("confirming", columns));
+        }
         E::QueuedForScreening(queued) => {
-            set_state("pending_screening", json!({ "confirmations": queued.confirmations }))
+            in_state("pending_screening", json!({ "confirmations": queued.confirmations }))
         }
         E::Credited(credited) => {
-            set_state("credited", json!({ "confirmations": credited.confirmations }))
+            in_state("credited", json!({ "confirmations": credited.confirmations }))
         }
-        E::Held(held) => set_state(held.ending.name(), json!({ "account": held.account })),
-        E::Reverted(_) => set_state("reverted", json!({ "confirmations": null })),
-        E::SeenAgain(SeenAgain { seen }) => set_state(
-            "confirming",
-            json!({
-                "wallet": seen.wallet, "account": seen.account, "address": seen.address,
-                "asset": seen.asset, "amount": seen.amount, "block_height": seen.block.height,
-                "block_hash": seen.block.hash,
-            }),
-        ),
-    }?;
-    if let E::DepositSeen(seen) | E::SeenAgain(SeenAgain { seen }) = event {
-        let priced = valuation(rows, seen.asset, seen.amount, logged.time)?;
-        rows.update(&[&id], value_columns(priced.as_ref()))?;
-        rows.update(&[&id], json!({ "source_addresses": seen.source_addresses }))?;
+        E::Held(held) => in_state(held.ending.name(), json!({ "account": held.account })),
+        E::Reverted(_) => in_state("reverted", json!({ "confirmations": null })),
+        E::SeenAgain(SeenAgain { seen }) => in_state("confirming", payment(rows, logged, seen)?),
+    };
+    rows.update(&[&id], changes)
+}
+
+/// Splits the locator into a transaction's ID and an index.
+fn location(seen: &DepositSeen) -> Value {
+    if seen.origin.is_balance() {
+        return json!({});
     }
-    Ok(())
+    let mut parts = seen.locator.split([':', '#']);
+    let txid = parts.next();
+    json!({ "txid": txid, "output_index": parts.next().and_then(|index| index.parse::<u32>().ok()) })
+}
+
+/// Returns the columns that can differ when a deposit reappears after a reorg.
+fn payment(
+    rows: &Rows<'_>,
+    logged: &LoggedEvent<'_>,
+    seen: &DepositSeen,
+) -> Result<Value, ApplyError> {
+    let priced = valuation(rows, seen.asset, seen.amount, logged.time)?;
+    let columns = json!({
+        "wallet": seen.wallet, "account": seen.account, "client": account_owner(rows, &seen.account)?,
+        "address": seen.address, "asset": seen.asset, "amount": seen.amount,
+        "block_height": seen.block.height, "block_hash": seen.block.hash,
+        "source_addresses": seen.source_addresses,
+    });
+    Ok(joined(columns, value_columns(priced.as_ref())))
 }

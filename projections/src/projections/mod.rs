@@ -2,6 +2,7 @@
 
 mod accounts;
 mod balances;
+mod book_transfers;
 mod clients;
 mod counterparties;
 mod days;
@@ -10,6 +11,7 @@ mod destinations;
 mod discrepancies;
 mod entries;
 mod erasures;
+mod events;
 mod freezes;
 mod governance;
 mod keys;
@@ -28,6 +30,7 @@ mod wallets;
 
 pub use accounts::{ACCOUNTS, HOLDS, SIDES};
 pub use balances::BALANCES;
+pub use book_transfers::BOOK_TRANSFERS;
 pub use clients::CLIENTS;
 pub use counterparties::COUNTERPARTIES;
 pub use days::DAILY_BALANCES;
@@ -36,6 +39,8 @@ pub use destinations::DESTINATIONS;
 pub use discrepancies::DISCREPANCIES;
 pub use entries::ENTRIES;
 pub use erasures::ERASURES;
+pub(crate) use events::record_change;
+pub use events::{EVENT_TYPES, EVENTS, ObjectEvent};
 pub use freezes::FREEZES;
 pub use governance::GOVERNANCE;
 pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
@@ -56,7 +61,7 @@ use crate::Projection;
 
 /// Add 1 whenever a projection is new, or its stored columns or its `apply` function change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 29;
+pub const FORMAT: i32 = 30;
 
 /// Every projection. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static PROJECTIONS: &[&Projection] = &[
@@ -84,6 +89,8 @@ pub static PROJECTIONS: &[&Projection] = &[
     &POSTINGS,
     &PROPOSALS,
     &VOTES,
+    // It reads the outcome from `PROPOSALS`, so it comes after that.
+    &BOOK_TRANSFERS,
     &KEYS,
     &KEY_STEPS,
     &KEY_BACKUPS,
@@ -99,7 +106,20 @@ pub static PROJECTIONS: &[&Projection] = &[
     &DISCREPANCIES,
     &RESERVES,
     &RESERVE_REMARKS,
+    &EVENTS,
 ];
+
+/// Translates the domain's name for the state of a transfer or proposal to the API's, which the projections store.
+pub fn projected_state(name: &str) -> &str {
+    match name {
+        "awaiting_approval" => "pending_approval",
+        "refused" => "blocked",
+        "open" => "pending",
+        "fulfilled" => "completed",
+        "voided" => "failed",
+        unchanged => unchanged,
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -4,6 +4,7 @@ use super::accounts::ACCOUNT_KINDS;
 use crate::{
     ACCOUNTS, ApplyError, Column, Filter, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
     Row, Rows, TRANSFERS, View,
+    objects::{LOG_POSITION, UPDATED_AT},
     projection::{joined, stored_number},
 };
 use rusqlite::types::Value as Cell;
@@ -21,19 +22,24 @@ pub static POSTINGS: Projection = Projection {
     key: &["position", "number"],
     owner: Some(Owner::Account),
     columns: &[
+        Column::id("posting", "The posting's ID.").filterable(),
         Column::integer("number", "The event's place in the entry, starting at 1."),
         Column::id("account", "The account whose balance changed.").filterable(),
+        Column::id("client", "The client whose account it is.").filterable(),
         Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
                  WHERE accounts.account = postings.account",
             )
             .optional(),
-        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the account holds the institution's own funds.")
-            .computed("SELECT kind FROM accounts WHERE accounts.account = postings.account"),
+        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the account holds the institution's own funds."),
+        Column::boolean(
+            "restricted",
+            "Whether the account contains a deposit that compliance officers hold. Don't credit it to the client.",
+        ),
         Column::asset("asset", "What the account holds: a network and a currency on it."),
         Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
-        Column::amount("received", "How much the account got."),
+        Column::amount("received", "What was credited to the account, in base units."),
         Column::amount(
             "paid",
             "How much left the account, without the network's fee. If the client had an overdraft, what the account \
@@ -43,25 +49,27 @@ pub static POSTINGS: Projection = Projection {
         Column::amount("balance", "The account's balance afterwards."),
         Column::amount(
             "overdraft",
-            "What the client owes the institution afterwards, because the blockchain took back a deposit that was \
-             spent.",
+            "What the client owes the institution afterwards, because a reorg reverted a deposit that was spent.",
         ),
         Column::one_of(
             "purpose",
             &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal", "write_off"],
             "`network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. \
-             `reversal`: the blockchain dropped a deposit or a payment again. `write_off`: the issuer destroyed frozen tokens.",
+             `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens.",
         ),
         Column::text(
             "external_id",
             "withdrawal-4711",
-            "The number of the withdrawal or book transfer in the accounting system.",
+            "The external ID of the withdrawal or book transfer.",
         )
         .filterable()
         .optional(),
-        Column::id("deposit", "The deposit that was credited or taken back.").optional(),
-        Column::id("transaction", "The transfer that was paid or undone.").optional(),
-        Column::id("proposal", "The proposal of the book transfer or write-off.").filterable().optional(),
+        Column::id("deposit", "The deposit that was credited or reverted.").filterable().optional(),
+        Column::id("transaction", "The transaction that was paid or reverted.").filterable().optional(),
+        Column::id("book_transfer", "The book transfer that was posted.").optional(),
+        Column::id("proposal", "The approval request of the book transfer or write-off.").filterable().optional(),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -83,6 +91,9 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let overflow = || ApplyError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
     let row = json!({
+        "posting": rows.entry().derive_id("posting", &logged.number.to_string()),
+        "client": account.get("client"), "account_kind": account.get("kind"),
+        "restricted": account.get("restricted"),
         "number": logged.number, "account": id, "asset": account.get("asset"), "time": logged.time,
         "received": received, "paid": paid, "fee": fee,
         "balance": account.get("total"), "overdraft": account.get("overdraft"),
@@ -111,7 +122,7 @@ fn cause_columns(
             Ok(json!({ "purpose": Purpose::WriteOff, "proposal": proposal }))
         }
         Cause::BookTransfer { proposal, external_id } => Ok(
-            json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "external_id": external_id }),
+            json!({ "purpose": Purpose::BookTransfer, "book_transfer": proposal, "proposal": proposal, "external_id": external_id }),
         ),
     }
 }

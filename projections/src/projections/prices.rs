@@ -11,8 +11,8 @@ use strongroom_domain::{
 /// A row keeps the value that it began with, because an index can't follow prices.
 pub(super) const VALUE: Column = Column::amount(
     "value",
-    "What `amount` was worth when the row was created, in hundredths of `currency`, rounded up. Empty if there was \
-     no current price. Such rows sort below all others.",
+    "What `amount` was worth at creation, in hundredths of `currency`, rounded up. Null if there was no \
+     current price, which sorts below all values.",
 )
 .optional()
 .sortable_within("asset");

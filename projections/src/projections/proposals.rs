@@ -2,8 +2,10 @@
 
 use super::prices::{CURRENCY, VALUE};
 use crate::{
-    ACCOUNTS, ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Projection, Rows, TRANSFERS,
-    WALLETS, projection::joined,
+    ACCOUNTS, ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows,
+    TRANSFERS, WALLETS,
+    objects::{LOG_POSITION, UPDATED_AT},
+    projection::joined,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -21,13 +23,13 @@ pub static PROPOSALS: Projection = Projection {
     key: &["proposal"],
     owner: None,
     columns: &[
-        Column::id("proposal", "The proposal's id.").found_by(Lookup::ShortId),
+        Column::id("proposal", "The approval request's ID.").found_by(Lookup::ShortId),
         Column::hash(
             "leaf",
-            "The hash of the log entry that opened the proposal. What approvers sign contains it.",
+            "The hash of the log entry that opened the request. The approval message contains it.",
         ),
-        Column::time("opened_at", "When the proposal was opened.").found_by(Lookup::Days),
-        Column::one_of("kind", Subject::NAMES, "What the proposal is about.").filterable(),
+        Column::time("opened_at", "When the request was opened.").found_by(Lookup::Days),
+        Column::one_of("kind", Subject::NAMES, "What the request is about.").filterable(),
         Column::json(
             "subject",
             r#"{"unfreeze":{"freezes":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}}"#,
@@ -35,7 +37,7 @@ pub static PROPOSALS: Projection = Projection {
              are empty here: the entry of the log has them.",
         ),
         Column::object("book_transfer", BOOK_TRANSFER, "The size of a book transfer.").optional(),
-        Column::id("transaction", "The transfer, if the proposal is about one.")
+        Column::id("transaction", "The transaction, if `kind` is `transfer`.")
             .found_by(Lookup::ShortId)
             .optional(),
         Column::id("client", "The client whose money the transfer pays.")
@@ -60,12 +62,12 @@ pub static PROPOSALS: Projection = Projection {
         Column::text(
             "external_id",
             "withdrawal-4711",
-            "The transfer's or book transfer's number in the accounting system.",
+            "The external ID of the transaction or book transfer.",
         )
         .found_by(Lookup::Part)
         .filterable()
         .optional(),
-        Column::id("initiator", "The user who asks. This user can't approve."),
+        Column::id("initiator", "The user who opened the request, and who therefore can't approve it."),
         Column::integer("policy_version", "The policy that says who must approve."),
         Column::integer("approvals_needed", "How many users must approve."),
         Column::ids("group", "The users who can vote."),
@@ -79,22 +81,26 @@ pub static PROPOSALS: Projection = Projection {
         Column::one_of(
             "state",
             &[
-                "open",
+                "pending",
                 "approved",
                 "rejected",
                 "expired",
                 "canceled",
-                "fulfilled",
-                "voided",
+                "completed",
+                "failed",
                 "vetoed",
             ],
-            "`open`: users can vote. `fulfilled`: what was approved has happened. `voided`: it \
-             was approved, but failed. `vetoed`: an officer stopped it after the approval.",
+            "`pending`: approvers can vote. `approved`: the quorum is reached. `completed`: it has taken \
+             effect. `failed`: it was approved, but couldn't take effect. `vetoed`: a security officer \
+             stopped it after the approval.",
         )
         .filterable(),
-        Column::reason("reason", "Why the proposal was vetoed or voided.").optional(),
+        Column::reason("reason", "Why it was vetoed or failed.").optional(),
         Column::time("changed_at", "When the state last changed."),
+        Column::integer("vote_count", "The number of votes so far, for and against."),
         Column::rows("votes", &VOTES, "All votes so far, oldest first."),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -118,7 +124,7 @@ pub static VOTES: Projection = Projection {
     key: &["position"],
     owner: None,
     columns: &[
-        Column::id("proposal", "The proposal's id.").filterable(),
+        Column::id("proposal", "The proposal's ID.").filterable(),
         Column::time("voted_at", "When the vote was recorded."),
         Column::one_of("vote", &["approve", "reject"], "What the user voted.").filterable(),
         Column::id("approver", "The user who voted."),
@@ -137,6 +143,8 @@ pub static VOTES: Projection = Projection {
             "How many proposals the signed text lists, if the user approved several together.",
         )
         .optional(),
+        Column::integer("log_position", "The position of the log entry that records the vote.")
+            .computed("votes.position"),
     ],
     apply: apply_vote,
 };
@@ -158,11 +166,15 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "policy_version": opened.policy_version,
                 "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.users(),
                 "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
-                "state": "open", "changed_at": logged.time,
+                "state": "pending", "vote_count": 0, "changed_at": logged.time,
             });
             rows.insert(joined(row, subject_columns(rows, &opened.subject)?))
         }
-        E::Approved(_) | E::RejectionRecorded(_) => Ok(()),
+        E::Approved(_) | E::RejectionRecorded(_) => rows.change(&[&id], |row| {
+            let count = row.get("vote_count").as_u64().ok_or(RowMisfit)?;
+            row.set("vote_count", count.saturating_add(1));
+            Ok(())
+        }),
         E::QuorumReached(_) => close("approved", Value::Null),
         E::Vetoed(vetoed) => {
             close("vetoed", json!(reasons::vetoed_by_security_officer(vetoed.user)))
@@ -170,8 +182,8 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::Rejected(_) => close("rejected", Value::Null),
         E::Expired(_) => close("expired", Value::Null),
         E::Canceled(_) => close("canceled", Value::Null),
-        E::Fulfilled(_) => close("fulfilled", Value::Null),
-        E::Voided(voided) => close("voided", json!(voided.reason)),
+        E::Fulfilled(_) => close("completed", Value::Null),
+        E::Voided(voided) => close("failed", json!(voided.reason)),
     }
 }
 

@@ -4,18 +4,19 @@
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
 use crate::{
     ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    objects::{LOG_POSITION, UPDATED_AT},
     projection::joined,
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Bytes, Event, Intent, Priority, Stream, Txid,
+    AddressPath, Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, Txid,
     deposit::BlockRef,
     policy::Valuation,
-    proposal::{ProposalEvent, ProposedTransfer, Subject},
+    proposal::{CancelOnChain, Opened, ProposalEvent, ProposedTransfer, RaiseMaxFee, Subject},
     reasons,
     transfer::{
-        AttemptAuthorized, BatchFormed, CanceledOnChain, Confirmed, Requested, ReturnAuthorized,
-        ReturnPurpose, TransferEvent as E,
+        AttemptAuthorized, BatchFormed, CanceledOnChain, Confirmed, InternalRequested, Requested,
+        ReturnAuthorized, ReturnPurpose, TransferEvent as E, TransferRequest,
     },
 };
 
@@ -27,15 +28,25 @@ pub static TRANSFERS: Projection = Projection {
     key: &["transaction"],
     owner: Some(Owner::Account),
     columns: &[
-        Column::id("transaction", "The transfer's id.").found_by(Lookup::ShortId),
+        Column::id("transaction", "The transaction's ID.").found_by(Lookup::ShortId),
+        Column::one_of(
+            "type",
+            &[
+                "withdrawal", "contract_call", "batch", "sweep", "consolidation", "fan_out", "gas_top_up",
+                "rebalance", "rotation", "allowance", "channel",
+            ],
+            "`withdrawal` and `contract_call` are ordered through the API, and a `batch` pays several \
+             withdrawals at once. All others are internal transfers between the institution's own addresses.",
+        )
+        .filterable(),
         Column::time("requested_at", "When the transfer was requested.").found_by(Lookup::Days),
-        Column::text("external_id", "withdrawal-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
+        Column::text("external_id", "withdrawal-4711", "The order's ID in your system.").found_by(Lookup::Part)
             .filterable()
             .optional(),
         Column::text("order_date", "2026-01-31", "The day of the order, in UTC.").optional(),
         Column::id(
             "client",
-            "The client whose money is transferred. Empty if it only moves between our wallets' addresses.",
+            "The client that pays. Null for a batch, and for most internal transfers.",
         )
         .filterable()
         .optional(),
@@ -50,9 +61,9 @@ pub static TRANSFERS: Projection = Projection {
         Column::text("wallet_label", "Main treasury", "What users call the wallet.")
             .computed("SELECT label FROM wallets WHERE wallets.wallet = transfers.wallet")
             .optional(),
-        Column::asset("asset", "What is paid: a network and a currency on it.").filterable(),
+        Column::asset("asset", "The asset, as `/assets` lists it.").filterable(),
         Column::text("network", "litecoin-regtest", "The blockchain on which it is paid."),
-        Column::amount("amount", "How much is paid."),
+        Column::amount("amount", "The amount in base units."),
  VALUE, CURRENCY,
         Column::boolean("subtract_fee", "Whether the network's fee comes out of `amount`."),
         Column::address("destination", "The address that is paid.").found_by(Lookup::Whole)
@@ -74,7 +85,7 @@ pub static TRANSFERS: Projection = Projection {
         ),
         Column::amount(
             "max_fee",
-            "The most that `fee_account` pays in network fees, in the native asset.",
+            "The most that the fee account pays in network fees, in base units of the native asset.",
         ),
         Column::amount("fee_subsidy", "The most that the gas station pays above `max_fee`.").optional(),
         Column::one_of(
@@ -83,13 +94,20 @@ pub static TRANSFERS: Projection = Projection {
             "How quickly the transfer should confirm. A speed-up sets it to `high`.",
         ),
         Column::boolean("auto_sign", "Whether signing starts by itself after the approval, without a call to `/sign`."),
+        Column::time("released_at", "If `auto_sign` is false: when `/sign` released the transfer.").optional(),
         Column::id(
             "initiator",
-            "The user who requested the transfer. Empty if it only moves something between our wallets' \
+            "The user who requested the transfer. Null if it only moves something between our wallets' \
              addresses.",
         )
         .optional(),
-        Column::id("proposal", "The proposal by which users approve the transfer.").optional(),
+        Column::id("proposal", "The transfer's approval request. The ID is only reserved until the transfer has passed screening.").optional(),
+        Column::id(
+            "recovery_proposal",
+            "The newest approval request to raise the max fee, or to cancel the transfer on chain.",
+        )
+        .optional(),
+        Column::time("expires_at", "When its approval request expires. Null until that is opened.").optional(),
         Column::json(
             "decision",
             r#"{"verdicts":[{"rule":"amount_tier","passed":true}]}"#,
@@ -99,17 +117,22 @@ pub static TRANSFERS: Projection = Projection {
         .with_reasons_at(&["verdicts", "reason"]),
         Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
         Column::time("approved_at", "When the transfer was approved.").optional(),
+        Column::time(
+            "finalized_at",
+            "When the block of a `confirmed` transfer became final. Until then, a reorg can return the transfer to `broadcast`.",
+        )
+        .optional(),
         Column::one_of(
             "state",
             &[
                 "pending_screening",
-                "awaiting_approval",
+                "pending_approval",
                 "approved",
                 "signing",
                 "signed",
                 "broadcast",
                 "confirmed",
-                "refused",
+                "blocked",
                 "rejected",
                 "canceled",
                 "expired",
@@ -117,30 +140,30 @@ pub static TRANSFERS: Projection = Projection {
                 "canceled_on_chain",
                 "stopped",
             ],
-            "How far the transfer is. `pending_screening`: compliance must clear it before users are asked. \
-             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
-             an officer stopped it. `canceled_on_chain`: a quorum had it canceled on the blockchain.",
+            "A withdrawal goes from `pending_screening` or `pending_approval` to `confirmed`, when it is paid. It \
+             ends unpaid as `blocked` (by the policy or compliance), `rejected` (by approvers), `canceled` (by its \
+             initiator), `stopped` (by a security officer), `expired`, `failed` or `canceled_on_chain`.",
         )
         .filterable()
         .sortable(),
         Column::time("changed_at", "When the state last changed.").sortable(),
         Column::integer("attempt", "The number of the newest attempt to pay.").optional(),
-        Column::hash("txid", "The id of the signed transaction on the blockchain.")
+        Column::hash("txid", "The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`.")
         .optional(),
         Column::text(
             "code",
             "destination_allowlist",
-            "The rule of the policy that forbids the transfer.",
+            "If it is `blocked`: the error code.",
         )
         .optional(),
-        Column::reason("reason", "Why the transfer failed, or was refused or stopped.")
+        Column::reason("reason", "Why the transfer failed, or was blocked or stopped.")
             .optional(),
         Column::integer("block_height", "The number of the block that contains the transaction.")
             .optional(),
-        Column::hash("block_hash", "That block's hash.")
+        Column::hash("block_hash", "The hash of the block that contains the transaction.")
         .optional(),
-        Column::amount("paid", "How much arrived.").optional(),
-        Column::amount("fee", "How much the network took. In a batch, the transfer's share.").optional(),
+        Column::amount("paid", "What the destination received, in base units.").optional(),
+        Column::amount("fee", "The network fee, in base units of the native asset. In a batch, this transaction's share.").optional(),
         Column::id(
             "batch",
             "The transfer whose transactions pay this one together with others. A batch names itself. It has no \
@@ -150,6 +173,8 @@ pub static TRANSFERS: Projection = Projection {
         Column::object("call", CALL_COLUMNS, "The function of the destination that is called. It may take `amount`.")
             .optional(),
         Column::id("allows", "The call whose allowance this transfer grants or revokes.").optional(),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -175,7 +200,7 @@ pub static ATTEMPTS: Projection = Projection {
     key: &["transaction", "attempt"],
     owner: None,
     columns: &[
-        Column::id("transaction", "The transfer's id."),
+        Column::id("transaction", "The transfer's ID."),
         Column::integer("attempt", "The attempt's number, starting at 1."),
         Column::time("authorized_at", "When signers were allowed to sign the attempt."),
         Column::one_of(
@@ -187,7 +212,7 @@ pub static ATTEMPTS: Projection = Projection {
         Column::text(
             "unsigned",
             "70736274ff01",
-            "The transaction without signatures, in hex. Empty if only the transfer's batch has it.",
+            "The transaction without signatures, in hex. Null if only the transfer's batch has it.",
         ),
         Column::amount("fee", "The most that the network takes for the attempt."),
         Column::id("key", "The key that signs."),
@@ -195,7 +220,7 @@ pub static ATTEMPTS: Projection = Projection {
         Column::text(
             "raw",
             "02000000000101",
-            "The signed transaction, in hex. Empty if only the transfer's batch has it.",
+            "The signed transaction, in hex. Null if only the transfer's batch has it.",
         )
         .optional(),
         Column::hash("txid", "The signed transaction's id on the blockchain.")
@@ -215,7 +240,7 @@ pub static REFUSALS: Projection = Projection {
     key: &["position"],
     owner: None,
     columns: &[
-        Column::id("transaction", "The transfer's id.").filterable(),
+        Column::id("transaction", "The transfer's ID.").filterable(),
         Column::time("refused_at", "When the refusal was recorded."),
         Column::integer("attempt", "The number of the attempt that the signer refused."),
         Column::id("signer", "The signer that refused.").filterable(),
@@ -236,7 +261,7 @@ pub static PARTIAL_SIGNATURES: Projection = Projection {
     key: &["position"],
     owner: None,
     columns: &[
-        Column::id("transaction", "The transfer's id.").filterable(),
+        Column::id("transaction", "The transfer's ID.").filterable(),
         Column::time("signed_at", "When the signature was recorded."),
         Column::integer("attempt", "The number of the attempt that was signed."),
         Column::integer("place", "The cosigner's place in the wallet's descriptor, starting at 1."),
@@ -245,10 +270,10 @@ pub static PARTIAL_SIGNATURES: Projection = Projection {
 };
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    if let Event::Proposal(ProposalEvent::Opened(opened)) = logged.event
-        && let Subject::Transfer(ProposedTransfer { intent, known_as, .. }) = &opened.subject
+    if let (Stream::Proposal(proposal), Event::Proposal(ProposalEvent::Opened(opened))) =
+        (logged.stream, logged.event)
     {
-        return rows.update(&[&intent.transfer], json!({ "destination_label": known_as }));
+        return link_proposal(rows, proposal, opened);
     }
     let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
@@ -268,14 +293,14 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             let priced = valuation(rows, intent.asset, intent.amount, logged.time)?;
             let own_columns = json!({
                 "decision": decision, "delay_s": 0, "state": "approved", "approved_at": logged.time,
-                "allows": requested.internal.allows,
+                "allows": requested.internal.allows, "type": internal_type(requested),
             });
             rows.insert(joined(common_columns(logged, intent, priced.as_ref()), own_columns))
         }
         E::BatchFormed(formed) => insert_batch(rows, logged, formed),
         E::Batched(batched) => set(json!({ "batch": batched.batch })),
         E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
-        E::Cleared(_) => set_state("awaiting_approval", json!({})),
+        E::Cleared(_) => set_state("pending_approval", json!({})),
         E::Approved(_) => set_state("approved", json!({ "approved_at": logged.time })),
         E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             set_state("signing", json!({ "attempt": attempt.attempt }))
@@ -294,9 +319,10 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::FeeSubsidized(subsidized) => set(json!({ "fee_subsidy": subsidized.total })),
         E::SigningDeferred(_) => set(json!({ "auto_sign": false })),
+        E::SigningRequested(_) => set(json!({ "released_at": logged.time })),
         E::SpedUp(_) => set(json!({ "priority": Priority::High })),
         E::Refused(refused) => {
-            set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
+            set_state("blocked", json!({ "code": refused.code, "reason": refused.reason }))
         }
         E::AttemptsExpired(_) => {
             set_state("failed", json!({ "reason": reasons::all_attempts_expired() }))
@@ -309,14 +335,45 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::Rejected(_) => set_state("rejected", json!({})),
         E::Canceled(_) => set_state("canceled", json!({})),
         E::Expired(_) => set_state("expired", json!({})),
-        // These leave the state as it is. A finalized transfer is confirmed already, and the blockchain decides what
-        // becomes of an abandoned one.
-        E::Finalized(_)
-        | E::SigningRequested(_)
-        | E::CancellationApproved(_)
+        E::Finalized(_) => set(json!({ "finalized_at": logged.time })),
+        // These leave the state as it is. The blockchain decides what becomes of a transfer that is being canceled.
+        E::CancellationApproved(_)
         | E::AttemptRefused(_)
         | E::AttemptFound(_)
         | E::PartiallySigned(_) => Ok(()),
+    }
+}
+
+fn link_proposal(rows: &Rows<'_>, proposal: ProposalId, opened: &Opened) -> Result<(), ApplyError> {
+    if let Subject::Transfer(ProposedTransfer { intent, known_as, .. }) = &opened.subject {
+        let changes = json!({ "destination_label": known_as, "expires_at": opened.expires_at });
+        rows.update(&[&intent.transfer], changes)
+    } else if let Subject::RaiseMaxFee(RaiseMaxFee { transfer, .. })
+    | Subject::CancelOnChain(CancelOnChain { transfer, .. }) = &opened.subject
+    {
+        rows.update(&[transfer], json!({ "recovery_proposal": proposal }))
+    } else {
+        Ok(())
+    }
+}
+
+fn internal_type(requested: &InternalRequested) -> &'static str {
+    let InternalRequested { intent, internal } = requested;
+    let stays = internal.to == intent.wallet;
+    if internal.allows.is_some() {
+        "allowance"
+    } else if intent.network.has_own_node() {
+        "channel"
+    } else if !stays {
+        if internal.rotation.is_some() { "rotation" } else { "rebalance" }
+    } else if TransferRequest::from(requested).is_fan_out() {
+        "fan_out"
+    } else if intent.network.funds().has_utxos() {
+        "consolidation"
+    } else if internal.from == AddressPath::OMNIBUS {
+        "gas_top_up"
+    } else {
+        "sweep"
     }
 }
 
@@ -327,9 +384,14 @@ fn insert_payment(
 ) -> Result<(), ApplyError> {
     let Requested { intent, initiator, decision, .. } = requested;
     let state =
-        if requested.cleared_until.is_some() { "pending_screening" } else { "awaiting_approval" };
+        if requested.cleared_until.is_some() { "pending_screening" } else { "pending_approval" };
+    let transfer_type = match (requested.refills, &intent.call) {
+        (Some(_), _) => "rebalance",
+        (None, Some(_)) => "contract_call",
+        (None, None) => "withdrawal",
+    };
     let own_columns = json!({
-        "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
+        "type": transfer_type, "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,
     });
     rows.insert(joined(common_columns(logged, intent, decision.priced.as_ref()), own_columns))
@@ -344,7 +406,7 @@ fn insert_batch(
     let intent = &formed.intent;
     let members: Vec<_> = formed.withdrawals.iter().map(|withdrawal| withdrawal.transfer).collect();
     let own_columns = json!({
-        "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
+        "type": "batch", "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
         "state": "approved", "approved_at": logged.time,
     });
     rows.insert(joined(common_columns(logged, intent, None), own_columns))

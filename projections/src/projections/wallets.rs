@@ -1,8 +1,11 @@
 //! Wallets with their balances and addresses. Balances follow from journal entries, which events of accounts and of
 //! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
 
-use super::accounts::SIDES;
-use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows};
+use super::accounts::{SIDES, account_owner};
+use crate::{
+    ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows,
+    objects::{LOG_POSITION, UPDATED_AT},
+};
 use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, KeyId, Stream, WalletId,
@@ -20,7 +23,7 @@ pub static WALLETS: Projection = Projection {
     key: &["wallet"],
     owner: None,
     columns: &[
-        Column::id("wallet", "The wallet's id.").found_by(Lookup::ShortId),
+        Column::id("wallet", "The wallet's ID.").found_by(Lookup::ShortId),
         Column::text("label", "Main treasury", "What users call the wallet.")
             .found_by(Lookup::Part)
             .optional()
@@ -28,12 +31,13 @@ pub static WALLETS: Projection = Projection {
         Column::time("created_at", "When the wallet was requested.").found_by(Lookup::Days),
         Column::one_of(
             "state",
-            &["pending_approval", "generating", "active", "failed"],
+            &["pending_approval", "generating", "active", "retired", "failed"],
             "`pending_approval`: a quorum must approve the wallet and its key. `generating`: signers \
-             are generating the key. `active`: the wallet can be used. `failed`: it never can.",
+             are generating the key. `active`: the wallet can be used. `retired`: a key \
+             rotation moves its funds to its successor. `failed`: it never became active.",
         )
         .filterable(),
-        Column::id("proposal", "The proposal for the wallet and its key, unless the key existed before.")
+        Column::id("proposal", "The approval request for the wallet and its key, unless the key existed before.")
             .optional(),
         Column::reason("failure", "Why the wallet failed.").optional(),
         Column::text("network", "litecoin-regtest", "The blockchain on which the wallet is.")
@@ -63,6 +67,8 @@ pub static WALLETS: Projection = Projection {
             &HOLDINGS,
             "What the wallet holds of each asset, according to the books.",
         ),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply,
 };
@@ -74,7 +80,7 @@ pub static HOLDINGS: Projection = Projection {
     key: &["wallet", "asset"],
     owner: None,
     columns: &[
-        Column::id("wallet", "The wallet's id."),
+        Column::id("wallet", "The wallet's ID."),
         Column::asset("asset", "What is held: a network and a currency on it."),
         Column::object("custody", SIDES, "How much is held: debits minus credits."),
     ],
@@ -91,6 +97,11 @@ pub static ADDRESSES: Projection = Projection {
     key: &["wallet", "branch", "number"],
     owner: None,
     columns: &[
+        Column::id(
+            "id",
+            "The ID of this object. Sibling wallets have the same addresses under different IDs.",
+        )
+        .filterable(),
         Column::id("wallet", "The wallet to which the address belongs.")
             .found_by(Lookup::Through(&WALLETS))
             .filterable(),
@@ -112,6 +123,7 @@ pub static ADDRESSES: Projection = Projection {
             .found_by(Lookup::Through(&ACCOUNTS))
             .filterable()
             .optional(),
+        Column::id("client", "The client whose account it is.").filterable().optional(),
         Column::id("key", "The key from which the address is derived.")
             .computed("SELECT key FROM wallets WHERE wallets.wallet = addresses.wallet"),
         Column::text("protocol", "frost-secp256k1-tr/1", "How signers use the key.").computed(
@@ -125,6 +137,8 @@ pub static ADDRESSES: Projection = Projection {
              doesn't look further (BIP 44), so tell it how many addresses there are.",
         )
         .computed(BEYOND_GAP),
+        UPDATED_AT,
+        LOG_POSITION,
     ],
     apply: apply_address,
 };
@@ -179,9 +193,11 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         (Stream::Wallet(id), Event::Wallet(WalletEvent::SiblingLinked(linked))) => {
             rows.update(&[&id], json!({ "original": linked.original }))
         }
-        (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => {
-            rows.update(&[&id], json!({ "successor": approved.rotation.successor }))
-        }
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => rows
+            .update(
+                &[&id],
+                json!({ "state": "retired", "successor": approved.rotation.successor }),
+            ),
         // Of all other events, only those with journal entries matter. The rest of a wallet's are about UTXOs and
         // nonces, which no projection shows.
         (_, event) => {
@@ -231,7 +247,9 @@ fn apply_address(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyE
         Branch::Deposit => "deposit",
         Branch::Change => "change",
     };
+    let client = derived.account.map(|account| account_owner(rows, &account)).transpose()?;
     rows.insert(json!({
+        "id": rows.entry().derive_id("address", &logged.number.to_string()), "client": client,
         "wallet": id, "derived_at": logged.time, "address": derived.address, "branch": branch,
         "number": derived.path.index, "path": derived.path.to_string(), "account": derived.account,
     }))

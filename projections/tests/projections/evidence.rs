@@ -242,3 +242,31 @@ fn backup_shards_count_until_their_key_is_retired() {
     assert_eq!(exceptions_after(backup(1, 2, [4, 5])), [1, 1], "epochs don't combine");
     assert_eq!(exceptions_after(Retired {}.into()), [0, 0]);
 }
+
+/// A control that selects a state that was renamed would pass without checking anything.
+#[test]
+fn every_state_that_a_control_names_exists() {
+    let columns =
+        strongroom_projections::PROJECTIONS.iter().filter_map(|table| table.column("state"));
+    let states = columns.filter_map(|column| {
+        let strongroom_projections::Kind::OneOf(values) = column.kind else { return None };
+        Some(values)
+    });
+    let known: Vec<_> = states.flatten().collect();
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit/controls");
+    let mut checked = 0;
+    for file in std::fs::read_dir(directory).unwrap() {
+        let path = file.unwrap().path();
+        let text = std::fs::read_to_string(&path).unwrap();
+        for (operator, end) in [("state = '", '\''), ("state <> '", '\''), ("state IN (", ')')] {
+            let lists = text.split(operator).skip(1).map(|rest| rest.split(end).next().unwrap());
+            for state in
+                lists.flat_map(|list| list.split(", ")).map(|state| state.trim_matches('\''))
+            {
+                assert!(known.contains(&&state), "{}: {state}", path.display());
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 0);
+}

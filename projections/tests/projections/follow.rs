@@ -17,7 +17,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
-    QueryError, ReadOnly, RunError, TRANSFERS, View,
+    QueryError, ReadOnly, RunError, TRANSFERS, View, projected_state,
 };
 use strongroom_store::{
     BoxFuture, Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription,
@@ -34,7 +34,7 @@ struct Shown {
 }
 
 /// Returns the entries of `log` up to `position` as a closed log with pages of `page` entries.
-async fn shown(log: Arc<dyn ReadLog>, position: u64, page: usize) -> Arc<dyn ReadLog> {
+pub(crate) async fn shown(log: Arc<dyn ReadLog>, position: u64, page: usize) -> Arc<dyn ReadLog> {
     let at = Position::new(position).unwrap();
     let head = match log.read_from(at, 1).await.unwrap().first() {
         Some(last) if position > 0 => Head { position: at, leaf: last.leaf() },
@@ -187,14 +187,14 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         view.each(&TRANSFERS, |row| {
             assert_eq!(
                 row.text("state"),
-                state.transfers[&row.read::<TransferId>("transaction")?].name()
+                projected_state(state.transfers[&row.read::<TransferId>("transaction")?].name())
             );
             Ok(())
         })?;
         view.each(&PROPOSALS, |row| {
             assert_eq!(
                 row.text("state"),
-                state.proposals[&row.read::<ProposalId>("proposal")?].name()
+                projected_state(state.proposals[&row.read::<ProposalId>("proposal")?].name())
             );
             Ok(())
         })?;

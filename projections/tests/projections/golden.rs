@@ -9,13 +9,17 @@ use strongroom_projections::{FORMAT, PROJECTIONS, View};
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/read-model.txt");
 
 /// All stored cells, in an order that doesn't depend on serde_json's features. Without hashes of
-/// entries, because they change with every event's format.
+/// entries and the IDs that derive from them, because they change with every event's format.
 fn content(view: &View<'_>) -> String {
     let mut text = String::new();
     for projection in PROJECTIONS {
         text.push_str(projection.name);
         for (_, mut row) in view.stored_rows(projection, 0, u32::MAX).unwrap() {
-            row.0.retain(|column, _| !["leaf", "genesis"].contains(&column.as_str()));
+            if row.text("type") == "posting.created" {
+                row.0.remove("object_id");
+            }
+            let hashed = ["leaf", "genesis", "id", "posting", "event"];
+            row.0.retain(|column, _| !hashed.contains(&column.as_str()));
             let mut row = Value::Object(row.0);
             row.sort_all_objects();
             let _ = write!(text, "\n{row}");

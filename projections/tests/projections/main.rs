@@ -8,6 +8,7 @@
 
 mod builds;
 mod changes;
+mod events;
 mod evidence;
 mod follow;
 mod golden;

@@ -111,7 +111,7 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     assert_eq!((paid.text("paid"), paid.text("fee")), ("100000", "700"));
     assert_eq!((paid.get("block_height"), paid.text("txid")), (&json!(1), &*"ab".repeat(32)));
     let proposal = row(&projections, &PROPOSALS, transfer_proposal(1));
-    assert_eq!(proposal.text("state"), "fulfilled");
+    assert_eq!(proposal.text("state"), "completed");
     let votes = proposal.get("votes").as_array().unwrap();
     let who: Vec<_> = votes.iter().map(|vote| vote["approver"].clone()).collect();
     assert_eq!(who, [json!(ANN), json!(BEN)]);
@@ -137,8 +137,8 @@ async fn transfers_are_found_by_state_and_wallet() {
         let transfers = rows(&projections, &TRANSFERS, Filter::equals(column, value));
         transfers.iter().map(|row| row.get("transaction").clone()).collect()
     };
-    assert_eq!(find("state", "awaiting_approval".to_owned()), [json!(transfer(2))]);
-    assert_eq!(find("state", "refused".to_owned()), [json!(transfer(3))]);
+    assert_eq!(find("state", "pending_approval".to_owned()), [json!(transfer(2))]);
+    assert_eq!(find("state", "blocked".to_owned()), [json!(transfer(3))]);
     assert_eq!(find("state", "failed".to_owned()), [json!(transfer(4))]);
     let of_wallet = find("wallet", LTC.wallet().to_string());
     assert_eq!(of_wallet, [1, 3, 4].map(|n| json!(transfer(n))));
@@ -185,7 +185,7 @@ async fn balances_are_the_sums_of_the_entries() {
 #[tokio::test]
 async fn an_open_proposal_says_who_must_approve() {
     let (ledger, projections, _directory) = request().await;
-    let open = rows(&projections, &PROPOSALS, Filter::equals("state", "open"));
+    let open = rows(&projections, &PROPOSALS, Filter::equals("state", "pending"));
     assert_eq!(open.len(), 1);
     assert_eq!(open[0].text("kind"), "transfer");
     let proposed = &open[0].get("subject")["transfer"]["intent"]["transfer"];
@@ -306,7 +306,7 @@ async fn lists_are_paged_both_ways_without_holes() {
 async fn a_sorted_list_is_paged_both_ways_without_holes() {
     let (_, projections, _directory) = request().await;
     // No transfer has a value, so that order is the one of equal rows.
-    for (column, order) in [("state", [2, 1, 4, 3]), ("value", [1, 2, 3, 4])] {
+    for (column, order) in [("state", [3, 1, 4, 2]), ("value", [1, 2, 3, 4])] {
         for newest_first in [false, true] {
             let mut page = Page { limit: 1, after: None, newest_first };
             let mut filter = Filter::default().sorted_by(column, None);

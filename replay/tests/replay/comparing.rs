@@ -78,7 +78,7 @@ async fn transfers_that_the_state_forgot_are_still_compared() {
     let served = served_after(30).await;
     let (code, output) = served.compare();
     assert_eq!(code, 0, "{output}");
-    served.change("UPDATE proposals SET state = 'open' WHERE state = 'fulfilled'");
+    served.change("UPDATE proposals SET state = 'pending' WHERE state = 'completed'");
     let (code, output) = served.compare();
     assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{output}");
 }
@@ -88,7 +88,7 @@ async fn every_difference_is_reported() {
     let served = served().await;
     served.change(
         "UPDATE accounts SET total = '1' WHERE asset = 'litecoin-regtest/ltc';
-         UPDATE transfers SET state = 'approved' WHERE state = 'awaiting_approval';
+         UPDATE transfers SET state = 'approved' WHERE state = 'pending_approval';
          DELETE FROM deposits WHERE state = 'credited' AND amount = '700000';
          UPDATE holdings SET custody = json_set(custody, '$.debits', '9')
          WHERE asset = 'ethereum-dev/eth';",
@@ -97,7 +97,7 @@ async fn every_difference_is_reported() {
     assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{output}");
     for part in [
         "the log has total 700000, but the read model has total 1",
-        "the log has state awaiting_approval, but the read model has state approved",
+        "the log has state pending_approval, but the read model has state approved",
         "state credited",
         "but the read model has nothing",
         r#""debits":"9""#,
@@ -125,10 +125,11 @@ async fn other_files_are_unreadable_as_read_models() {
 }
 
 /// Projections that stay empty with this log, so nothing can be deleted from them.
-const NEVER_FILLED: [&str; 15] = [
+const NEVER_FILLED: [&str; 16] = [
     "name_requests",
     "refusals",
     "partial_signatures",
+    "book_transfers",
     "key_backups",
     "key_backup_history",
     "offline_sessions",

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use strongroom_domain::{State, account::LedgerAccount};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, Sides, TRANSFERS,
-    View, WALLETS,
+    View, WALLETS, projected_state,
 };
 use strongroom_replay::{Fault, LogFinding, Totals, Verifier};
 
@@ -148,10 +148,10 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
         rows.insert(subject, describe_totals(totals));
     }
     for (id, transfer) in transfers {
-        rows.insert(format!("transfer {id}"), transfer.name().to_owned());
+        rows.insert(format!("transfer {id}"), projected_state(transfer.name()).to_owned());
     }
     for (id, proposal) in proposals {
-        rows.insert(format!("proposal {id}"), proposal.name().to_owned());
+        rows.insert(format!("proposal {id}"), projected_state(proposal.name()).to_owned());
     }
     for (id, deposit) in deposits {
         rows.insert(format!("deposit {id}"), deposit.name().to_owned());
@@ -195,7 +195,7 @@ impl StateComparison {
         view.each(&WALLETS, |row| {
             let subject = format!("fees of wallet {}", row.text("wallet"));
             // A wallet has no books until its key exists.
-            if row.text("state") == "active" {
+            if ["active", "retired"].contains(&row.text("state")) {
                 self.check(subject, booked_totals(row, "fees")?);
             }
             Ok(())

@@ -1,0 +1,217 @@
+//! API objects: the stable form in which integrators see the rows of some projections.
+//!
+//! An [`ObjectType`] selects a projection's columns and gives them their public names. Responses, webhooks, OpenAPI and
+//! GraphQL all derive from it, so an object has one shape everywhere, and a column can change without breaking it.
+
+mod catalog;
+
+pub use catalog::*;
+
+use serde_json::{Map, Value};
+use strongroom_domain::{Amount, Asset, Tokens, policy::CENTS};
+
+use crate::{Column, Kind, Projection, Row};
+
+/// The time of the last log entry that changed an object. [`crate::Rows`] maintains it.
+pub(crate) const UPDATED_AT: Column = Column::time("updated_at", "When the object last changed.");
+
+/// The position of the last log entry that changed an object. [`crate::Rows`] maintains it.
+pub(crate) const LOG_POSITION: Column =
+    Column::integer("log_position", "The position of the last log entry that changed the object.");
+
+/// The public form of a projection's rows.
+pub struct ObjectType {
+    /// The value of each object's `object` field.
+    pub name: &'static str,
+    /// One or two sentences for the API reference.
+    pub description: &'static str,
+    /// The projection whose rows are the objects.
+    pub projection: &'static Projection,
+    /// The object's fields. The first is its `id`.
+    pub fields: &'static [Field],
+    /// The type of the event that reports each change. Its objects must have only stored columns and append-only
+    /// lists as fields, because [`crate::View::event_page`] reconstructs their earlier versions.
+    pub event_type: Option<&'static str>,
+}
+
+/// A field of an [`ObjectType`].
+#[derive(Clone, Copy)]
+pub struct Field {
+    /// The public name.
+    pub name: &'static str,
+    /// The column that holds the value.
+    pub column: &'static str,
+    /// Set for an amount, which then has a twin in whole units, named `<name>_decimal`.
+    pub unit: Option<Unit>,
+    /// The type of the items, if the value is a list of objects.
+    pub items: Option<&'static ItemType>,
+}
+
+/// The items of a list within an object.
+pub struct ItemType {
+    /// The name of the items' schema.
+    pub name: &'static str,
+    /// One sentence for the API reference.
+    pub description: &'static str,
+    /// The fields of each item.
+    pub fields: &'static [Field],
+}
+
+/// What an amount counts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Unit {
+    /// Base units of the row's `asset`.
+    Asset,
+    /// Base units of the native asset of that asset's network, in which fees are paid.
+    NativeAsset,
+    /// Hundredths of the row's `currency`.
+    Currency,
+}
+
+impl Field {
+    /// A column under its own name.
+    const fn new(column: &'static str) -> Self {
+        Self::renamed(column, column)
+    }
+
+    const fn renamed(name: &'static str, column: &'static str) -> Self {
+        Self { name, column, unit: None, items: None }
+    }
+
+    const fn amount(column: &'static str, unit: Unit) -> Self {
+        Self { unit: Some(unit), ..Self::new(column) }
+    }
+
+    const fn list(column: &'static str, items: &'static ItemType) -> Self {
+        Self { items: Some(items), ..Self::new(column) }
+    }
+
+    /// Returns the name of an amount's twin in whole units.
+    pub fn decimal_name(&self) -> String {
+        format!("{}_decimal", self.name)
+    }
+
+    /// Returns the field's column among `columns`, and the columns of its items.
+    pub fn resolve(
+        &self,
+        columns: &'static [Column],
+    ) -> Option<(&'static Column, &'static [Column])> {
+        let column = columns.iter().find(|column| column.name == self.column)?;
+        let item_columns = if let Kind::Rows(projection) = column.kind {
+            projection.columns
+        } else if let Kind::Objects(columns) = column.kind {
+            columns
+        } else {
+            &[]
+        };
+        Some((column, item_columns))
+    }
+}
+
+impl Unit {
+    fn decimals(self, row: &Row, tokens: &Tokens) -> Option<u8> {
+        let asset = || row.text("asset").parse::<Asset>().ok();
+        match self {
+            Self::Asset => tokens.decimals(asset()?),
+            Self::NativeAsset => Some(asset()?.network().decimals()),
+            Self::Currency => Some(CENTS),
+        }
+    }
+}
+
+impl ObjectType {
+    /// Returns the type of a projection's rows, or `None` if they aren't API objects.
+    pub fn for_projection(projection: &Projection) -> Option<&'static Self> {
+        OBJECT_TYPES.iter().copied().find(|object| object.projection.name == projection.name)
+    }
+
+    /// Returns the type of the objects that events of this type carry.
+    pub fn for_event_type(event_type: &str) -> Option<&'static Self> {
+        OBJECT_TYPES.iter().copied().find(|object| object.event_type == Some(event_type))
+    }
+
+    /// Returns the column that holds an object's `id`.
+    pub fn id_column(&self) -> &'static str {
+        self.fields.first().map_or("position", |id| id.column)
+    }
+
+    /// Returns the public name of a column, or `None` if objects don't have it.
+    pub fn field_name(&self, column: &str) -> Option<&'static str> {
+        self.fields.iter().find(|field| field.column == column).map(|field| field.name)
+    }
+
+    /// Converts a row to its object. `tokens` supplies the decimals. Reasons stay as they are in `row`.
+    pub fn render(&self, row: &Row, tokens: &Tokens) -> Map<String, Value> {
+        let mut object = Map::from_iter([("object".to_owned(), self.name.into())]);
+        object.extend(render_fields(self.fields, row, tokens));
+        object
+    }
+}
+
+fn render_fields(fields: &[Field], row: &Row, tokens: &Tokens) -> Map<String, Value> {
+    let mut object = Map::new();
+    for field in fields {
+        let value = if let Some(item_type) = field.items {
+            let items = row.rows(field.column).into_iter();
+            items.map(|item| render_fields(item_type.fields, &item, tokens)).collect()
+        } else {
+            row.get(field.column).clone()
+        };
+        object.insert(field.name.to_owned(), value);
+        if let Some(unit) = field.unit {
+            let amount = row.text(field.column).parse::<Amount>().ok();
+            let decimal = amount.zip(unit.decimals(row, tokens));
+            let decimal = decimal.map(|(amount, places)| amount.with_decimals(places));
+            object.insert(field.decimal_name(), decimal.into());
+        }
+    }
+    object
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn check_fields(owner: &str, fields: &[Field], columns: &'static [Column]) {
+        for field in fields {
+            let place = format!("{owner}.{}", field.name);
+            let (column, item_columns) = field.resolve(columns).expect(&place);
+            assert_eq!(field.unit.is_some(), matches!(column.kind, Kind::Amount), "{place}");
+            let is_link = field.name == "id" || field.name.ends_with("_id");
+            assert!(is_link || !matches!(column.kind, Kind::Id), "{place}");
+            check_fields(&place, field.items.map_or(&[], |items| items.fields), item_columns);
+        }
+    }
+
+    #[test]
+    fn every_object_follows_the_conventions() {
+        for object in OBJECT_TYPES {
+            check_fields(object.name, object.fields, object.projection.columns);
+            assert_eq!(object.fields[0].name, "id");
+            for name in ["created_at", "updated_at", "log_position"] {
+                assert!(object.fields.iter().any(|field| field.name == name), "{}", object.name);
+            }
+        }
+    }
+
+    /// A computed column changes without a write, so no event would report it.
+    #[test]
+    fn objects_with_events_have_no_computed_fields() {
+        for object in OBJECT_TYPES.iter().filter(|object| object.event_type.is_some()) {
+            for field in object.fields {
+                let (column, _) = field.resolve(object.projection.columns).unwrap();
+                assert!(column.sql.is_none(), "{}.{}", object.name, field.name);
+            }
+        }
+    }
+
+    #[test]
+    fn a_token_s_fee_is_in_the_native_asset_and_unknown_decimals_are_null() {
+        let row = json!({ "asset": "ethereum/usdx", "amount": "1500000", "max_fee": "21000" });
+        let object = TRANSACTION.render(&Row::from_json(&row), &Tokens::default());
+        assert_eq!(object["max_fee_decimal"], "0.000000000000021000");
+        assert_eq!([&object["amount_decimal"], &object["fee_decimal"]], [&Value::Null; 2]);
+    }
+}

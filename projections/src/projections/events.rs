@@ -1,0 +1,187 @@
+//! The API's events: one for each object that a log entry creates or changes.
+//!
+//! An event stores no copy of its object, only the values that the entry overwrote. A reader restores the object as of
+//! an event by undoing the later ones. Consumers follow the head, where there is little to undo, and a withdrawal's
+//! dozen events take a fraction of the space that snapshots would.
+
+use rusqlite::types::Value as Cell;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    ApplyError, Column, Filter, Kind, ObjectType, Owner, Page, Projection, QueryError, Row, Rows,
+    View, projection::stored_number,
+};
+
+/// The types of events that follow from the log.
+pub const EVENT_TYPES: &[&str] = &[
+    "client.updated",
+    "wallet.updated",
+    "deposit.updated",
+    "transaction.updated",
+    "book_transfer.updated",
+    "approval.updated",
+    "posting.created",
+];
+
+/// The changes of API objects, in the order of the log. Read it with [`View::event_page`].
+pub static EVENTS: Projection = Projection {
+    name: "events",
+    row: "event",
+    description: "Changes of API objects, one for each object that a log entry created or changed.",
+    key: &["position", "object_id", "type"],
+    owner: Some(Owner::Client),
+    columns: &[
+        Column::id("event", "The event's ID.").filterable(),
+        Column::time("time", "When the object changed."),
+        Column::one_of("type", EVENT_TYPES, "The event's type.").filterable(),
+        Column::id("object_id", "The ID of the object that changed.").filterable(),
+        Column::id("client", "The client whose object it is.").filterable().optional(),
+        Column::json(
+            "previous",
+            r#"{"state":"confirming"}"#,
+            "The earlier values of the columns that changed. Null if the entry created the object.",
+        )
+        .optional(),
+    ],
+    // `Rows` fills it while the objects' projections write.
+    apply: |_, _| Ok(()),
+};
+
+/// Records that the current entry created an object (`previous` is `None`) or overwrote some of its columns.
+/// `is_repeated` is whether the entry has written to this object before.
+pub(crate) fn record_change(
+    rows: &Rows<'_>,
+    object: &ObjectType,
+    written: &Row,
+    previous: Option<Map<String, Value>>,
+    is_repeated: bool,
+) -> Result<(), ApplyError> {
+    let Some(event_type) = object.event_type else { return Ok(()) };
+    let events = rows.for_projection(&EVENTS);
+    let id = written.text(object.id_column());
+    let entry = rows.entry();
+    if is_repeated {
+        return events.change(&[&entry.head.position, &id, &event_type], |event| {
+            // The values from before the entry are those that were overwritten first.
+            if let Some(Value::Object(earliest)) = event.0.get_mut("previous") {
+                for (column, value) in previous.into_iter().flatten() {
+                    earliest.entry(column).or_insert(value);
+                }
+            }
+            Ok(())
+        });
+    }
+    // Callers that are limited to some clients get only the events of objects that they may read.
+    let client = object.projection.owner.map(|_| written.get("client"));
+    events.insert(json!({
+        "event": entry.derive_id(event_type, id), "time": entry.time, "type": event_type,
+        "object_id": id, "client": client, "previous": previous,
+    }))
+}
+
+/// An event with its object.
+#[derive(Clone)]
+pub struct ObjectEvent {
+    /// The event's number among all events. It is the same on every host that has this log.
+    pub number: u64,
+    /// The row of [`EVENTS`].
+    pub event: Row,
+    /// The type of the object.
+    pub object: &'static ObjectType,
+    /// The object's row as of the event's entry. Only the columns of the object's fields are restored.
+    pub after: Row,
+    /// The same before that entry, or `None` if it created the object.
+    pub before: Option<Row>,
+}
+
+impl View<'_> {
+    /// Reads a page of [`EVENTS`], and returns whether more follow. Each event's object is read when the iterator
+    /// reaches it, because an object can be as large as a policy.
+    pub fn event_page(
+        &self,
+        filter: &Filter,
+        page: Page,
+    ) -> Result<(impl Iterator<Item = Result<ObjectEvent, QueryError>>, bool), QueryError> {
+        let (rows, has_more) = self.numbered_page(&EVENTS, filter, page)?;
+        Ok((rows.into_iter().map(|(number, event)| self.with_object(number, event)), has_more))
+    }
+
+    /// Reads the wanted events of the entries after position `after`, up to and including `last`.
+    pub fn events_between(
+        &self,
+        after: u64,
+        last: u64,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<ObjectEvent>, QueryError> {
+        let bounds = [after, last].map(|position| Cell::Integer(stored_number(position)));
+        // `+row` keeps SQLite from reading the whole table in row order.
+        let condition = " WHERE position > ? AND position <= ? ORDER BY +row";
+        let rows = self.select(&EVENTS, condition, bounds.into())?.into_iter();
+        rows.filter(|(_, event)| is_wanted(event.text("type")))
+            .map(|(number, event)| self.with_object(number, event))
+            .collect()
+    }
+
+    /// Returns the ID of the event with this number, if there is one.
+    pub fn event_id(&self, number: u64) -> Result<Option<String>, QueryError> {
+        let number = vec![Cell::Integer(stored_number(number))];
+        let mut rows = self.select(&EVENTS, " WHERE row = ?", number)?;
+        Ok(rows.pop().map(|(_, event)| event.text("event").to_owned()))
+    }
+
+    fn with_object(&self, number: u64, event: Row) -> Result<ObjectEvent, QueryError> {
+        let corrupt = || QueryError::Corrupt(format!("event {number} has no object"));
+        let object = ObjectType::for_event_type(event.text("type")).ok_or_else(corrupt)?;
+        let id = event.text("object_id");
+        let current = self.find(object.projection, &Filter::equals(object.id_column(), id))?;
+        let mut after = current.ok_or_else(corrupt)?;
+        // A book transfer and its approval have the same ID.
+        let condition = " INDEXED BY events_by_object_id
+            WHERE object_id = ? AND row > ? AND type = ? ORDER BY row DESC";
+        let values = vec![
+            Cell::Text(id.to_owned()),
+            Cell::Integer(stored_number(number)),
+            Cell::Text(event.text("type").to_owned()),
+        ];
+        for (_, later) in self.select(&EVENTS, condition, values)? {
+            undo(object, &mut after, &later);
+        }
+        after.set("updated_at", event.get("time").clone());
+        after.set("log_position", event.position());
+        let before = event.get("previous").is_object().then(|| {
+            let mut before = after.clone();
+            undo(object, &mut before, &event);
+            before
+        });
+        Ok(ObjectEvent { number, event, object, after, before })
+    }
+}
+
+/// Restores the columns that an event's entry overwrote, and removes the items that it added to lists.
+fn undo(object: &ObjectType, row: &mut Row, event: &Row) {
+    row.0.extend(Row::from_json(event.get("previous")).0);
+    for column in object.projection.columns {
+        if let (Kind::Rows(_), Some(Value::Array(items))) =
+            (column.kind, row.0.get_mut(column.name))
+        {
+            items.retain(|item| {
+                item.get("position").and_then(Value::as_u64) < Some(event.position())
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::EVENT_TYPES;
+    use crate::OBJECT_TYPES;
+
+    #[test]
+    fn the_event_types_are_those_of_the_objects() {
+        let declared: BTreeSet<_> =
+            OBJECT_TYPES.iter().filter_map(|object| object.event_type).collect();
+        assert_eq!(declared, EVENT_TYPES.iter().copied().collect());
+    }
+}

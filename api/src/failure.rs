@@ -39,6 +39,9 @@ pub enum ApiError {
     MediaType,
     #[error("there is no {what} {id}")]
     NotFound { what: &'static str, id: String },
+    /// What was requested doesn't exist, for a reason that the caller can act on.
+    #[error("{0}")]
+    Missing(strongroom_domain::Reason),
     #[error(
         "the caller isn't known: sign in, or send a valid token as `Authorization: Bearer sr1_…`, or sign the request"
     )]
@@ -66,7 +69,7 @@ pub enum ApiError {
     #[error("there were too many requests: try again in a second")]
     TooMany,
     #[error(
-        "the body is too long: a book transfer can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.max_body_bytes`)"
+        "the body is too long: a book transfer can have 256 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.max_body_bytes`)"
     )]
     TooLarge,
     #[error("this path exists, but not with this method: see /api/v1/openapi.json")]

@@ -2,10 +2,11 @@
 //! and GraphQL are derived from a projection's columns.
 
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
-    DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
-    NAME_REQUESTS, OFFLINE_SESSIONS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS,
-    Projection, REFUSALS, RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, WALLETS,
+    ACCOUNTS, ADDRESSES, ATTEMPTS, BOOK_TRANSFERS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES,
+    DEPOSITS, DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDS, KEYS, LISTS,
+    NAME_REQUESTS, OFFLINE_SESSIONS, ObjectType, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES,
+    PROPOSALS, Projection, REFUSALS, RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS,
+    WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
@@ -18,11 +19,9 @@ pub struct Endpoint {
     pub action: &'static str,
     /// The operation that returns a single row, at `{path}/{id}`. `None`: there is no such route.
     pub item: Option<&'static str>,
-    /// What a single row is returned with: at most the newest 500 rows of each projection. A caller
-    /// who needs more requests the list.
+    /// What `{path}/{id}/details` returns beside the object: at most the newest 500 rows of each projection. A
+    /// caller who needs more requests the list.
     pub details: &'static [Detail],
-    /// A filter that applies unless the caller sets it.
-    pub default: Option<(&'static str, &'static str)>,
     /// Returns the newest row instead of a list.
     pub newest: bool,
 }
@@ -33,7 +32,7 @@ impl Endpoint {
         path: &'static str,
         action: &'static str,
     ) -> Self {
-        Self { projection, path, action, item: None, details: &[], default: None, newest: false }
+        Self { projection, path, action, item: None, details: &[], newest: false }
     }
 
     const fn newest(
@@ -47,6 +46,30 @@ impl Endpoint {
     /// The path of a single row.
     pub fn item_path(&self) -> String {
         format!("{}/{{id}}", self.path)
+    }
+
+    /// The path of an object's details, for operators. `None` if there are none.
+    pub fn details_path(&self) -> Option<String> {
+        (!self.details.is_empty()).then(|| format!("{}/details", self.item_path()))
+    }
+
+    /// The type of the objects that it returns. `None`: it returns rows as they are.
+    pub fn object(&self) -> Option<&'static ObjectType> {
+        ObjectType::for_projection(self.projection)
+    }
+
+    /// The columns that its objects have no field for.
+    pub fn unpublished_columns(&self) -> impl Iterator<Item = &'static Column> {
+        let object = self.object();
+        let is_unpublished = move |column: &&Column| {
+            object.is_some_and(|object| object.field_name(column.name).is_none())
+        };
+        self.projection.columns.iter().filter(is_unpublished)
+    }
+
+    /// Returns the name by which callers filter or sort by a column: that of its field, if it has one.
+    pub fn parameter_name<'a>(&self, column: &'a str) -> &'a str {
+        self.object().and_then(|object| object.field_name(column)).unwrap_or(column)
     }
 
     /// The columns by which callers can filter.
@@ -100,11 +123,17 @@ pub static ENDPOINTS: &[Endpoint] = &[
     },
     Endpoint {
         item: Some("read_wallet"),
-        details: &[Detail::Rows(&HOLDINGS), Detail::Rows(&ADDRESSES)],
+        details: &[Detail::Rows(&ADDRESSES)],
         ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read_wallets")
     },
-    Endpoint::list(&POSTINGS, "/api/v1/postings", "read_postings"),
-    Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read_wallets"),
+    Endpoint {
+        item: Some("read_postings"),
+        ..Endpoint::list(&POSTINGS, "/api/v1/postings", "read_postings")
+    },
+    Endpoint {
+        item: Some("read_wallets"),
+        ..Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read_wallets")
+    },
     Endpoint {
         item: Some("read_transfer"),
         details: &[
@@ -118,9 +147,10 @@ pub static ENDPOINTS: &[Endpoint] = &[
         ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", "read_transfers")
     },
     Endpoint {
-        default: Some(("state", "open")),
-        ..Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read_proposals")
+        item: Some("read_book_transfers"),
+        ..Endpoint::list(&BOOK_TRANSFERS, "/api/v1/book-transfers", "read_book_transfers")
     },
+    Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read_proposals"),
     Endpoint { item: Some("read_key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read_keys") },
     Endpoint::list(&REFUSALS, "/api/v1/refusals", "read_refusals"),
     Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read_balances"),

@@ -16,7 +16,10 @@ define_reasons! {
     session_read_only() = "this session is read-only", next "Create a passkey to make changes";
     credential_limited_to_clients() =
         "this credential is restricted to specific clients",
-        next "Set `client` to one of them";
+        next "Set `client_id` to one of them";
+    webhook_endpoint_of_other_caller() =
+        "only the creator of this webhook endpoint can do that",
+        next "Use the creator's credential, or create an endpoint of your own";
 
     // Approvals and signatures.
     vote_relay_forbidden() =
@@ -38,6 +41,16 @@ define_reasons! {
     wallet_not_yet_active(wallet: WalletId) =
         "wallet {wallet} is not active yet, because its key is pending approval or being generated",
         next "Have its approval request approved, and wait until its `state` is `active`";
+
+    // Proofs of reserves.
+    reserves_proof_not_sealed() =
+        "there is no such sealed proof of reserves",
+        next "List the proofs with `strongroom reserves status`";
+    reserves_proof_not_exported(epoch: u32) =
+        "proof of reserves {epoch} hasn't been exported on this server",
+        next "Have the operator run `strongroom-server reserves export`";
+    reserves_proof_omits_client(epoch: u32) =
+        "proof of reserves {epoch} counts no balance of this client";
 
     // Transfers and invoices.
     amount_differs_from_invoice(invoiced: AssetAmount, requested: AssetAmount) =

@@ -23,14 +23,17 @@ use futures::{
     stream::FuturesUnordered,
 };
 use serde_json::{Value, json};
-use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
+use strongroom_api_types::{
+    BookTransferLeg, CreateBookTransfer, RequestTransaction, RequestedCall,
+};
 use strongroom_chains::{Payable, payable};
 use strongroom_domain::{
-    AccountId, Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, TransferId,
+    AccountId, Amount, Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream,
+    TransferId,
     approval_message::Vote,
     call::{Call, Function},
     policy::Label,
-    proposal::{BookTransfer, ProposalEvent, Subject},
+    proposal::{ProposalEvent, Subject},
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_http::{direct_client, read_body};
@@ -53,7 +56,7 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times();
 /// The longest time for the accounting system's response.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Three times the size of the largest book transfer.
+/// The server's limit for the body of a book transfer, which is the longest kind of order.
 const MAX_ORDER_BYTES: usize = 256 * 1024;
 /// The most proposals that the auto-approver works on.
 const MAX_WAITING: usize = 100_000;
@@ -148,14 +151,14 @@ impl AutoApprover {
     async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
         let mut waiting = BTreeSet::new();
-        let mut path = "/approvals?limit=500".to_owned();
+        let mut path = "/approvals?state=pending&limit=500".to_owned();
         loop {
             let page = self.server.get(&path).await?;
             waiting.extend(list(&page, "data").filter_map(|row| self.id_if_waiting(row)));
             // The rest gets its turn when these are voted on. A compromised server could list proposals without an end.
             match crate::connection::next_cursor(&page) {
                 Some(cursor) if waiting.len() < MAX_WAITING => {
-                    path = format!("/approvals?limit=500&cursor={cursor}");
+                    path = format!("/approvals?state=pending&limit=500&cursor={cursor}");
                 }
                 Some(_) | None => return Ok(waiting),
             }
@@ -164,12 +167,13 @@ impl AutoApprover {
 
     fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
         let key = json!(self.key.public().public());
+        let unverified = proposal.get("unverified").unwrap_or(&Value::Null);
         // A suspension discards votes, so they are cast again after the reinstatement.
         let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key))
-            && !list(proposal, "lapsed_voters").any(|user| *user == self.own_id);
-        let is_asked = list(proposal, "group").any(|user| *user == self.own_id);
+            && !list(unverified, "lapsed_voter_ids").any(|user| *user == self.own_id);
+        let is_asked = list(proposal, "approver_ids").any(|user| *user == self.own_id);
         let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book_transfer");
-        let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
+        let id = proposal.get("id")?.as_str()?.parse().ok()?;
         (is_order && is_asked && !has_voted).then_some(id)
     }
 
@@ -258,7 +262,7 @@ impl AutoApprover {
     /// Reads from the entry `opened_at` what the proposal asks.
     async fn subject(&self, proposal: ProposalId, opened_at: Head) -> Result<Subject> {
         let after = opened_at.position.previous().unwrap_or_default();
-        let page = self.server.get(&format!("/events?limit=1&after={after}")).await?;
+        let page = self.server.get(&format!("/log/entries?limit=1&after={after}")).await?;
         let bytes = |pointer: &str| {
             let text = page.pointer(pointer).and_then(Value::as_str);
             text.map(str::as_bytes).context("the server doesn't have the approval message's entry")
@@ -343,18 +347,24 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
     if let Subject::Transfer(transfer) = subject {
         return Ok(withdrawal_difference(&transfer.intent, &serde_json::from_slice(order)?));
     }
-    let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
+    let CreateBookTransfer { external_id, order_date, from, to, expires_in_s: _ } =
+        serde_json::from_slice(order)?;
     let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
-    let Subject::BookTransfer(BookTransfer { external_id, order_date, from, to }) = ordered_subject
-    else {
-        return Ok(Some("subject"));
-    };
     Ok(first_unequal(&[
         ("external_id", external_id == book_transfer.external_id),
-        ("order_date", order_date == book_transfer.order_date),
-        ("from", from == book_transfer.from),
-        ("to", to == book_transfer.to),
+        ("order_date", order_date == Some(book_transfer.order_date)),
+        ("from", has_same_legs(&from, &book_transfer.from)),
+        ("to", has_same_legs(&to, &book_transfer.to)),
     ]))
+}
+
+/// The order must have base units, because the server could lie about an asset's decimals.
+fn has_same_legs(ordered: &[BookTransferLeg], proposed: &BTreeMap<AccountId, Amount>) -> bool {
+    let leg = |BookTransferLeg { account_id, amount, amount_decimal }: &BookTransferLeg| {
+        Some((*account_id, amount.filter(|_| amount_decimal.is_none())?))
+    };
+    let legs: Option<BTreeMap<_, _>> = ordered.iter().map(leg).collect();
+    ordered.len() == proposed.len() && legs.as_ref() == Some(proposed)
 }
 
 fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
@@ -576,25 +586,69 @@ mod tests {
         assert_eq!(withdrawal_difference(&intent, &order), Some("destination"));
     }
 
+    fn leg(account: &str, amount: &str) -> Value {
+        json!({ "account_id": account, "amount": amount })
+    }
+
+    fn book_transfer_order() -> Value {
+        json!({
+            "external_id": "trades", "order_date": "2026-12-21",
+            "from": [leg(ID, "5")], "to": [leg(OTHER_ID, "5")],
+        })
+    }
+
+    /// Compares `order` with the proposal that an honest server makes of [`book_transfer_order`].
+    fn book_transfer_difference(order: &Value) -> Option<&'static str> {
+        let subject = json!({ "book_transfer": {
+            "external_id": "trades", "order_date": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
+        }});
+        let subject: Subject = serde_json::from_value(subject).unwrap();
+        first_difference(&subject, order.to_string().as_bytes()).unwrap()
+    }
+
     #[test]
     fn each_field_of_a_book_transfer_is_compared() {
-        let order = json!({ "subject": { "book_transfer": {
-            "external_id": "trades", "order_date": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
-        }}});
-        let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
-        let difference =
-            |order: &Value| first_difference(&subject, order.to_string().as_bytes()).unwrap();
-        assert_eq!(difference(&order), None);
+        assert_eq!(book_transfer_difference(&book_transfer_order()), None);
         for (field, other) in [
             ("external_id", json!("fees")),
             ("order_date", json!("2026-12-20")),
-            ("from", json!({ ID: "6" })),
-            ("to", json!({ ID: "5" })),
+            ("from", json!([leg(ID, "6")])),
+            ("from", json!([])),
+            ("to", json!([leg(ID, "5")])),
+            ("to", json!([leg(OTHER_ID, "5"), leg(ID, "5")])),
         ] {
-            let mut changed = order.clone();
-            changed["subject"]["book_transfer"][field] = other;
-            assert_eq!(difference(&changed), Some(field));
+            let mut order = book_transfer_order();
+            order[field] = other;
+            assert_eq!(book_transfer_difference(&order), Some(field), "{order}");
         }
-        assert_eq!(difference(&json!({ "subject": { "prove_reserves": {} } })), Some("subject"));
+    }
+
+    #[test]
+    fn a_book_transfer_order_needs_base_units_and_each_account_once() {
+        for legs in [
+            json!([{ "account_id": ID }]),
+            json!([{ "account_id": ID, "amount_decimal": "5" }]),
+            json!([{ "account_id": ID, "amount": "5", "amount_decimal": "5" }]),
+            json!([leg(ID, "5"), leg(ID, "5")]),
+            json!([leg(ID, "2"), leg(ID, "3")]),
+        ] {
+            let mut order = book_transfer_order();
+            order["from"] = legs;
+            assert_eq!(book_transfer_difference(&order), Some("from"), "{order}");
+        }
+    }
+
+    #[test]
+    fn a_book_transfer_order_needs_its_date() {
+        let mut order = book_transfer_order();
+        order.as_object_mut().unwrap().remove("order_date").unwrap();
+        assert_eq!(book_transfer_difference(&order), Some("order_date"));
+    }
+
+    #[test]
+    fn a_book_transfer_order_matches_no_other_subject() {
+        let subject: Subject = serde_json::from_value(json!({ "prove_reserves": {} })).unwrap();
+        let order = book_transfer_order().to_string();
+        assert_eq!(first_difference(&subject, order.as_bytes()).unwrap(), Some("subject"));
     }
 }

@@ -32,7 +32,7 @@ use crate::{
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Client, address or ID"),
     ListFilter::Column("kind"),
-    ListFilter::Column("state"),
+    ListFilter::ColumnWithDefault("state", "pending"),
     ListFilter::ORDER,
 ];
 
@@ -161,7 +161,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
         }),
         // The withdrawal's own page has its button.
         ("transfer", _) => None,
-        (_, "open") if proposal.text("initiator") == me => Some(Button {
+        (_, "pending") if proposal.text("initiator") == me => Some(Button {
             path: format!("/api/v1/approvals/{id}/cancel"),
             does: "Cancel this proposal",
             done: "Canceled. Voting is closed.",
@@ -379,8 +379,8 @@ pub(super) async fn proposal(
 ) -> Result<Page, Problem> {
     let application = &context.application;
     let caller = &context.caller;
-    let to_approve = application.approval(caller, id, None, Some(Vote::Approve)).await?;
-    let to_reject = application.approval(caller, id, None, Some(Vote::Reject)).await?;
+    let to_approve = application.vote_request(caller, id, caller.user, Vote::Approve).await?;
+    let to_reject = application.vote_request(caller, id, caller.user, Vote::Reject).await?;
     let proposal = &to_approve.proposal;
     let earlier = earlier_payments(&context, proposal).await?;
     // A form is offered only if its vote would count, so that no approver signs in vain.
@@ -407,7 +407,7 @@ pub(super) async fn proposal(
         named: named.collect(),
         forms,
         differences: crate::policy::proposal_differences(&context, proposal).await?,
-        approver: &to_approve.approver,
+        approver: &caller.user.to_string(),
         passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
     };
     context.page(title(proposal), &approval)
@@ -437,7 +437,7 @@ mod tests {
     fn a_proposal_names_whom_it_waits_for_if_all_of_them_have_names() {
         let mut names: UserNames =
             serde_json::from_value(json!({ USERS[1]: "Jonas Brandt" })).unwrap();
-        let open = proposal("transfer", "open");
+        let open = proposal("transfer", "pending");
         assert_eq!(missing_approvers(&names, &open), None);
         let priya = Label::try_from("Priya Nair".to_owned()).unwrap();
         names.insert(USERS[2].parse().unwrap(), priya);
@@ -452,9 +452,9 @@ mod tests {
         let veto = path("policy_change", "approved", "eve", true);
         assert_eq!(veto.as_deref(), Some("/api/v1/approvals/p/veto"));
         assert_eq!(path("policy_change", "approved", "ian", false), None);
-        assert_eq!(path("policy_change", "fulfilled", "eve", true), None);
-        let cancel = path("users", "open", "ian", false);
+        assert_eq!(path("policy_change", "completed", "eve", true), None);
+        let cancel = path("users", "pending", "ian", false);
         assert_eq!(cancel.as_deref(), Some("/api/v1/approvals/p/cancel"));
-        assert_eq!(path("users", "open", "eve", true), None);
+        assert_eq!(path("users", "pending", "eve", true), None);
     }
 }

@@ -141,7 +141,7 @@ async fn account_section(
     let closing: Amount = statement.closing.parse().map_err(corrupt)?;
     let decimals = context.tokens.decimals(asset);
     let mut lines = Vec::new();
-    for posting in &statement.data {
+    for posting in &statement.rows {
         lines.extend(posting_lines(context, posting, decimals)?);
     }
     Ok(AccountSection {
@@ -155,7 +155,7 @@ async fn account_section(
         closing: all_decimals(closing, decimals),
         closing_amount: closing,
         lines,
-        posting_count: u32::try_from(statement.data.len()).unwrap_or(u32::MAX),
+        posting_count: u32::try_from(statement.rows.len()).unwrap_or(u32::MAX),
         is_incomplete: statement.has_more,
         export: format!("/api/v1/accounts/{}/statement?{}&limit=500", scope.account, days.query()),
     })

@@ -31,6 +31,8 @@ pub(super) enum ListFilter {
     Choice(&'static str, &'static [(&'static str, &'static str)]),
     /// A filterable column, with the projection's words for its values, or with free text.
     Column(&'static str),
+    /// Like [`Self::Column`], but one of its values is always chosen: this one, unless the user picks another.
+    ColumnWithDefault(&'static str, &'static str),
     /// The parameter `asset`, chosen by name.
     Asset,
     /// The last days or a month, which become `since` and `until`.
@@ -165,6 +167,11 @@ impl PageContext {
         let chosen: Vec<_> = chosen.chain(hidden.iter().cloned()).collect();
         // The export has the same rows as the list, from the first page on.
         let mut request = api_parameters(&chosen, self.now)?;
+        // Pages name columns, and the API their fields.
+        for (name, value) in &mut request {
+            let column = if name == "sort" { value } else { name };
+            *column = endpoint.parameter_name(column).to_owned();
+        }
         let csv = format!("{}?{}", endpoint.path, query_text(&request));
         request.extend(place);
         let (filter, mut paging) = read_query(endpoint, &request)?;
@@ -196,7 +203,10 @@ impl PageContext {
             ListFilter::Choice(name, choices) => {
                 (name, choices.iter().map(|(value, words)| Choice::new(value, words)).collect())
             }
-            ListFilter::Column(name) => (name, column_choices(endpoint, name)),
+            ListFilter::Column(name) => (name, column_choices(endpoint, name, None)),
+            ListFilter::ColumnWithDefault(name, value) => {
+                (name, column_choices(endpoint, name, Some(value)))
+            }
             ListFilter::Asset => ("asset", self.asset_choices()),
             ListFilter::Period => ("period", period_choices(self.now)),
         };
@@ -293,14 +303,13 @@ impl PageContext {
     }
 }
 
-/// The values of a column. If the API chooses one by default, it comes first, and the user can't
-/// choose all.
-fn column_choices(endpoint: &Endpoint, name: &str) -> Vec<Choice> {
+/// The values of a column. If there is a `default`, it comes first, and the user can't choose all.
+fn column_choices(endpoint: &Endpoint, name: &str, default: Option<&str>) -> Vec<Choice> {
     let column = endpoint.filters().find(|column| column.name == name);
     let Some(Kind::OneOf(values)) = column.map(|column| &column.kind) else { return Vec::new() };
-    let first = match endpoint.default {
-        Some((column, value)) if column == name => Choice::new(value, &words(value)),
-        Some(_) | None => Choice::new("", &format!("Any {}", name.replace('_', " "))),
+    let first = match default {
+        Some(value) => Choice::new(value, &words(value)),
+        None => Choice::new("", &format!("Any {}", name.replace('_', " "))),
     };
     let others = values.iter().filter(|value| **value != first.value);
     let mut choices: Vec<_> = others.map(|value| Choice::new(value, &words(value))).collect();
@@ -405,7 +414,7 @@ mod tests {
     #[test]
     fn a_filter_shows_what_was_chosen_as_text() {
         let chosen = parameters(&[("state", "confirmed"), ("q", "\"><script>"), ("period", "3")]);
-        let states = column_choices(endpoint(&TRANSFERS).unwrap(), "state");
+        let states = column_choices(endpoint(&TRANSFERS).unwrap(), "state", None);
         let form = FilterForm {
             fields: vec![
                 Field::new("state", states, &chosen),
@@ -426,8 +435,8 @@ mod tests {
 
     #[test]
     fn a_filter_that_applies_by_default_is_shown_as_chosen() {
-        let states = || column_choices(endpoint(&PROPOSALS).unwrap(), "state");
-        assert_eq!(Field::new("state", states(), &[]).value, "open");
+        let states = || column_choices(endpoint(&PROPOSALS).unwrap(), "state", Some("pending"));
+        assert_eq!(Field::new("state", states(), &[]).value, "pending");
         let chosen = parameters(&[("state", "vetoed")]);
         assert_eq!(Field::new("state", states(), &chosen).value, "vetoed");
     }

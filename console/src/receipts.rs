@@ -37,7 +37,7 @@ pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result
     let missing = || ApiError::NotFound { what: "entry", id: position.to_string() };
     let after = position.checked_sub(1).ok_or_else(missing)?;
     let log_entry =
-        context.application.events(after, Some(1), None).await?.items.into_iter().next();
+        context.application.log_entries(after, Some(1), None).await?.items.into_iter().next();
     let LogEntry { time, payload, .. } = log_entry.ok_or_else(missing)?;
     let pretty_json =
         serde_json::from_str::<serde_json::Value>(&payload).map(|json| format!("{json:#}"));

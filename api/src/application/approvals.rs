@@ -1,7 +1,7 @@
 //! The votes of approvers, and the users and policies that quorums decide about.
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
@@ -17,8 +17,8 @@ use utoipa::{IntoParams, ToSchema};
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     details::lapsed_voters,
+    objects,
     operation::{get, get_with_query, post, post_without_body},
-    parse_response,
     proposals::MAX_POLICY_BYTES,
     views,
 };
@@ -37,23 +37,42 @@ pub(super) fn operations() -> Vec<Operation> {
 
 fn about_proposals() -> Vec<Operation> {
     vec![
-        get_with_query(
-            "read_proposal",
-            "/api/v1/approvals/{proposal}",
-            |application, call: Call<ReadProposal>| async move {
-                let id: ProposalId = call.id()?;
-                let ReadProposal { approver, vote } = call.request;
-                application.approval(&call.caller, id, approver, vote).await
-            },
-        )
-        .says("Returns a proposal, and the text that a user signs to vote on it.", "")
+        get("read_proposal", "/api/v1/approvals/{id}", |application, call| async move {
+            let proposal = application.proposal(&call.caller, call.id()?).await?;
+            Ok(objects::Approval(application.row_to_json(&PROPOSALS, proposal)))
+        })
+        .published_as("approval")
+        .says("Returns an approval request.", "")
         .while_suspended()
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
-        post("cast_vote", "/api/v1/approvals/{proposal}", Application::cast_vote)
+        get_with_query(
+            "read_approval_message",
+            "/api/v1/approvals/{id}/message",
+            |application, call: Call<ReadApprovalMessage>| async move {
+                let id: ProposalId = call.id()?;
+                let approver = call.request.approver_id.unwrap_or(call.caller.user);
+                let vote = call.request.vote.unwrap_or(Vote::Approve);
+                let request = application.vote_request(&call.caller, id, approver, vote).await?;
+                Ok(views::ApprovalMessage {
+                    object: "approval_message",
+                    approval_id: id.0,
+                    approver_id: approver.0,
+                    vote,
+                    message: request.approval_message,
+                })
+            },
+        )
+        .says(
+            "Returns the text that an approver signs to vote.",
+            "The signature covers only this text, so the approver must read it.",
+        )
+        .while_suspended()
+        .under_load(LoadShedding::BeforeOthers),
+        post("cast_vote", "/api/v1/approvals/{id}", Application::cast_vote)
             .says(
-                "Records the caller's vote on a proposal.",
-                "The caller signs the text that `GET /api/v1/approvals/{proposal}` returns with \
+                "Records the caller's vote on an approval request.",
+                "The caller signs the text that `GET /api/v1/approvals/{id}/message` returns with \
                  their own key, which the governance configuration contains. The server can't sign for them.",
             )
             // It needs no step-up, because the vote is signed with an approval key.
@@ -62,7 +81,7 @@ fn about_proposals() -> Vec<Operation> {
             .under_load(LoadShedding::BeforeOthers),
         post_without_body(
             "cancel_proposal",
-            "/api/v1/approvals/{proposal}/cancel",
+            "/api/v1/approvals/{id}/cancel",
             Application::cancel_proposal,
         )
         .says("Withdraws a proposal that the caller made.", "")
@@ -79,7 +98,7 @@ fn about_proposals() -> Vec<Operation> {
 /// What the compliance server passes on, because compliance officers sign in only there.
 fn for_compliance_officers() -> Vec<Operation> {
     vec![
-        post("relay_vote", "/api/v1/approvals/{proposal}/relay", Application::relay_vote)
+        post("relay_vote", "/api/v1/approvals/{id}/relay", Application::relay_vote)
             .says(
                 "Records a vote that a compliance officer has signed at the compliance server.",
                 "Only the compliance server can send it, and only about clearing or holding a \
@@ -124,7 +143,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             .body_up_to(MAX_POLICY_BYTES),
         post_without_body(
             "veto_proposal",
-            "/api/v1/approvals/{proposal}/veto",
+            "/api/v1/approvals/{id}/veto",
             Application::veto_proposal,
         )
         .says(
@@ -141,10 +160,10 @@ fn about_users_and_policies() -> Vec<Operation> {
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-struct ReadProposal {
+struct ReadApprovalMessage {
     /// The user who would sign the text. Default: the caller.
     #[param(value_type = Option<uuid::Uuid>)]
-    approver: Option<UserId>,
+    approver_id: Option<UserId>,
     /// The vote that the text gives: `approve` or `reject`. Default: `approve`.
     #[param(value_type = Option<String>)]
     vote: Option<Vote>,
@@ -242,22 +261,33 @@ fn check_relayed(
     governance.may(officer, &[Role::Compliance])
 }
 
+/// A proposal, with what an approver signs to cast one vote on it.
+pub struct VoteRequest {
+    /// The row of [`PROPOSALS`].
+    pub proposal: Row,
+    /// The text to sign. `None` once the proposal is closed.
+    pub approval_message: Option<String>,
+}
+
 impl Application {
-    /// Returns a proposal, and the approval message that an approver signs to vote on it.
-    pub async fn approval(
+    /// Reads a proposal, if the caller may see it.
+    async fn proposal(&self, caller: &Caller, id: ProposalId) -> Result<Row, ApiError> {
+        let proposal = self.row(caller, &PROPOSALS, id).await?;
+        self.check_may_read_proposal(caller, &proposal)?;
+        Ok(proposal)
+    }
+
+    /// Returns a proposal, and the approval message that `approver` signs to cast `vote`.
+    pub async fn vote_request(
         &self,
         caller: &Caller,
         id: ProposalId,
-        approver: Option<UserId>,
-        vote: Option<Vote>,
-    ) -> Result<views::Approval, ApiError> {
-        let proposal = self.row(caller, &PROPOSALS, id).await?;
-        self.check_may_read_proposal(caller, &proposal)?;
-        let approver = approver.unwrap_or(caller.user);
-        let vote = vote.unwrap_or(Vote::Approve);
-        // The approval message exists only while the proposal is open, so a closed one is shown without it.
+        approver: UserId,
+        vote: Vote,
+    ) -> Result<VoteRequest, ApiError> {
+        let proposal = self.proposal(caller, id).await?;
         let approval_message = self.bus().approval_message(id, vote, approver).ok();
-        Ok(views::Approval { proposal, approver: approver.to_string(), vote, approval_message })
+        Ok(VoteRequest { proposal, approval_message })
     }
 
     /// Refuses if the caller can't vote on the proposal now.
@@ -278,7 +308,7 @@ impl Application {
     /// Reads the oldest of `first`, and then the newest other open proposals: at most 100 of each.
     pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<Row>, ApiError> {
         let first: Vec<_> = first.iter().take(100).map(ToString::to_string).collect();
-        let open = Filter::equals("state", "open");
+        let open = Filter::equals("state", "pending");
         let rows = self.read(move |view| {
             let mut rows = view.matching(&PROPOSALS, "proposal", &first)?;
             let (mut others, _) = view.page(&PROPOSALS, &open, Page::newest(100))?;
@@ -294,7 +324,7 @@ impl Application {
         Ok(rows)
     }
 
-    async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, ApiError> {
+    async fn cast_vote(self, call: Call<CastVote>) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let CastVote { vote, key, signature, evidence } = request;
@@ -323,7 +353,7 @@ impl Application {
         }
     }
 
-    async fn relay_vote(self, call: Call<RelayVote>) -> Result<views::VoteRecorded, ApiError> {
+    async fn relay_vote(self, call: Call<RelayVote>) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let RelayVote { user, vote, key, evidence } = request;
@@ -332,10 +362,7 @@ impl Application {
         self.record_vote(&caller, idempotency, proposal, signed).await
     }
 
-    async fn relay_passkey(
-        self,
-        call: Call<RelayPasskey>,
-    ) -> Result<views::ProposalOpened, ApiError> {
+    async fn relay_passkey(self, call: Call<RelayPasskey>) -> Result<objects::Approval, ApiError> {
         let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
         // Otherwise a user with the role compliance could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::ServiceAccount { .. }) {
@@ -345,7 +372,8 @@ impl Application {
         }
         let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
         let subject = Subject::Users(UserChange::AddKey { user, key });
-        self.propose(&call.caller, call.idempotency, subject, None).await
+        let proposal = self.propose(&call.caller, call.idempotency, subject, None).await?;
+        self.written(&call.caller, proposal).await
     }
 
     async fn record_vote(
@@ -354,7 +382,7 @@ impl Application {
         idempotency: IdempotentRequest,
         proposal: ProposalId,
         signed: SignedVote,
-    ) -> Result<views::VoteRecorded, ApiError> {
+    ) -> Result<objects::Approval, ApiError> {
         let SignedVote { vote, approver, key, evidence } = signed;
         // An older release may have been installed again since the protocol version was proposed.
         if vote == Vote::Approve
@@ -364,14 +392,8 @@ impl Application {
             self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
         let command = Command::CastVote { proposal, vote, approver, key, evidence };
-        let response = json!({
-            "proposal": proposal, "approver": approver, "vote": vote,
-            "quorum_reached": false, "rejected": false,
-        });
-        let outcome = self.execute(caller, idempotency, command, response).await?;
-        let quorum_reached = outcome.has("proposal.quorum_reached");
-        let rejected = outcome.has("proposal.rejected");
-        Ok(views::VoteRecorded { quorum_reached, rejected, ..parse_response(outcome)? })
+        self.execute(caller, idempotency, command, Value::Null).await?;
+        self.written(caller, proposal).await
     }
 
     pub async fn users(&self) -> Result<views::Users, ApiError> {
@@ -420,10 +442,11 @@ impl Application {
     }
 
     /// Transfers have an operation of their own, `cancel_transfer`.
-    async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, ApiError> {
+    async fn cancel_proposal(self, call: Call) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
-        self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
+        self.execute(&call.caller, call.idempotency, command, Value::Null).await?;
+        self.written(&call.caller, proposal).await
     }
 }
 
@@ -438,10 +461,11 @@ struct TightenPolicy {
 
 impl Application {
     /// Only before the policy comes into force.
-    async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, ApiError> {
+    async fn veto_proposal(self, call: Call) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };
-        self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
+        self.execute(&call.caller, call.idempotency, command, Value::Null).await?;
+        self.written(&call.caller, proposal).await
     }
 
     async fn tighten_policy(

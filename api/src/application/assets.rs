@@ -26,8 +26,10 @@ pub(super) fn operations() -> Vec<Operation> {
 struct AdmittedAsset {
     /// The asset's name in requests and responses.
     #[schema(example = "litecoin-regtest/ltc")]
-    #[serde(rename = "asset")]
-    name: String,
+    id: String,
+    /// Always `asset`.
+    #[schema(example = "asset")]
+    object: &'static str,
     /// The network that the asset exists on.
     #[schema(example = "litecoin-regtest")]
     network: String,
@@ -42,20 +44,9 @@ struct AdmittedAsset {
     token_id: Option<String>,
 }
 
-/// All admitted assets, on a single page.
-#[derive(Serialize, ToSchema)]
-struct AssetList {
-    /// Always `list`.
-    #[schema(example = "list")]
-    object: String,
+super::paging::list_of! {
     /// The native assets, followed by the tokens.
-    data: Vec<AdmittedAsset>,
-    /// Always false.
-    #[schema(example = false)]
-    has_more: bool,
-    /// Always null, because this list takes no cursor.
-    #[schema(example = "MTIwMA")]
-    next_cursor: Option<String>,
+    AssetList: AdmittedAsset
 }
 
 fn admitted_assets(application: &Application) -> Result<AssetList, ApiError> {
@@ -69,17 +60,13 @@ fn admitted_assets(application: &Application) -> Result<AssetList, ApiError> {
         let tokens =
             tokens.map(|(asset, token)| (*asset, token.decimals, Some(token.id.to_string())));
         let data = natives.chain(tokens).map(|(asset, decimals, token_id)| AdmittedAsset {
-            name: asset.to_string(),
+            id: asset.to_string(),
+            object: "asset",
             network: asset.network().to_string(),
             symbol: asset.symbol(),
             decimals,
             token_id,
         });
-        Ok(AssetList {
-            object: "list".to_owned(),
-            data: data.collect(),
-            has_more: false,
-            next_cursor: None,
-        })
+        Ok(data.collect())
     })
 }

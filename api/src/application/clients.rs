@@ -1,11 +1,10 @@
 //! Creates clients under the institution's own IDs for them.
 
 use serde::Deserialize;
-use serde_json::json;
 use strongroom_domain::{ClientId, Command, account::AccountKind, governance::Role, policy::Label};
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Caller, Operation, operation::post, views};
+use super::{ApiError, Application, Call, Caller, Operation, objects, operation::post};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -39,10 +38,7 @@ struct CreateClient {
 }
 
 impl Application {
-    async fn create_client(
-        self,
-        call: Call<CreateClient>,
-    ) -> Result<views::ClientCreated, ApiError> {
+    async fn create_client(self, call: Call<CreateClient>) -> Result<objects::Client, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let CreateClient { external_id, kind, label } = request;
         if external_id == Label::default_house_client() {
@@ -51,9 +47,9 @@ impl Application {
         }
         let kind = kind.unwrap_or(AccountKind::Client);
         let client = ClientId::derive(&external_id);
-        let response = json!({ "client": client, "external_id": external_id, "kind": kind });
         let command = Command::CreateClient { external_id, kind, label, user: caller.user };
-        self.respond(&caller, idempotency, command, response).await
+        let client = self.create(&caller, idempotency, command, client).await?;
+        self.written(&caller, client).await
     }
 
     /// Returns "not found" for a client that doesn't exist, or that the caller may not use. Otherwise a typing error

@@ -55,18 +55,14 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Administrator])
             .step_up()
             .without_key(),
-        post(
-            "name_invited_user",
-            "/api/v1/approvals/{proposal}/contact",
-            Application::name_invited,
-        )
-        .says(
-            "Sets the name and e-mail address of a user whom the caller proposes to enroll.",
-            "The proposal must be open. Only an administrator can change them later.",
-        )
-        .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
-        .step_up()
-        .without_key(),
+        post("name_invited_user", "/api/v1/approvals/{id}/contact", Application::name_invited)
+            .says(
+                "Sets the name and e-mail address of a user whom the caller proposes to enroll.",
+                "The proposal must be open. Only an administrator can change them later.",
+            )
+            .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
+            .step_up()
+            .without_key(),
     ]
 }
 

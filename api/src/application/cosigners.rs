@@ -5,7 +5,7 @@
 //! cosigners, and signatures that the log has already. Only new ones are recorded, each by a command of its own.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde_json::json;
+use serde_json::Value;
 use strongroom_commands::transfer::{Cosigner, PsbtError, StoredAttempt};
 use strongroom_domain::{
     Command, ErrorCode, Refusal, TransferId, governance::Role, transfer::PartiallySigned,
@@ -27,6 +27,7 @@ const MAX_COSIGNERS: u32 = 10;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get("export_psbt", "/api/v1/transactions/{id}/psbt", Application::export_psbt)
+            .published_as("transaction_psbt")
             .says(
                 "Returns the transaction that cosigners of a multisig wallet have to sign.",
                 "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
@@ -68,77 +69,67 @@ impl Application {
     }
 
     /// Records every new signature in a PSBT. If the server stops in between, the same request records the rest when it
-    /// is repeated, and returns the places of all.
+    /// is repeated.
     pub(super) async fn import_psbt(
         &self,
         caller: &Caller,
         idempotency: &IdempotentRequest,
         id: TransferId,
         psbt: &str,
-    ) -> Result<Vec<u32>, ApiError> {
+    ) -> Result<(), ApiError> {
         let bytes = STANDARD
             .decode(psbt.trim())
             .map_err(|error| ApiError::Malformed(format!("`psbt` isn't base64: {error}")))?;
-        let mut places = self.imported(caller, idempotency).await?;
-        let new_signatures = self.new_signatures(id, bytes).await;
-        let (attempt, new_signatures) = match new_signatures {
-            Ok(attempt_and_signatures) => attempt_and_signatures,
+        let mut has_recorded = self.has_imported(caller, idempotency).await?;
+        let new_signatures = match self.new_signatures(id, bytes).await {
+            Ok(signatures) => signatures,
             // An earlier request with this Idempotency-Key recorded everything, but its response was lost.
-            Err(ApiError::Refused(_) | ApiError::Malformed(_)) if !places.is_empty() => {
-                return Ok(places);
-            }
+            Err(ApiError::Refused(_) | ApiError::Malformed(_)) if has_recorded => return Ok(()),
             Err(error) => return Err(error),
         };
         for partial in new_signatures {
-            let place = partial.place;
-            let response = json!({ "transaction": id, "attempt": attempt, "place": place });
-            let idempotency = idempotency.clone().part(&place.to_string());
+            let idempotency = idempotency.clone().part(&partial.place.to_string());
             let command = Command::RecordPartial { transfer: id, partial };
-            let outcome = self.execute(caller, idempotency, command, response).await?;
+            let outcome = self.execute(caller, idempotency, command, Value::Null).await?;
             // Without a position, the log had the signature already: another caller recorded it a
             // moment ago.
-            if outcome.position.is_some() {
-                places.push(u32::from(place));
-            }
+            has_recorded |= outcome.position.is_some();
         }
-        if places.is_empty() {
+        if !has_recorded {
             return Err(Refusal::new(
                 ErrorCode::AttemptState,
                 reasons::psbt_imported_concurrently(),
             )
             .into());
         }
-        Ok(places)
+        Ok(())
     }
 
-    /// Returns the attempt's number, and the signatures in the PSBT that the log doesn't have.
+    /// Returns the signatures in the PSBT that the log doesn't have.
     async fn new_signatures(
         &self,
         id: TransferId,
         psbt: Vec<u8>,
-    ) -> Result<(u32, Vec<PartiallySigned>), ApiError> {
+    ) -> Result<Vec<PartiallySigned>, ApiError> {
         let stored = self.bus().read(|state| StoredAttempt::load(state, id))?;
-        self.off_thread(move || {
-            let attempt = stored.parse()?;
-            Ok((attempt.number, attempt.new_partials(&psbt)?))
-        })
-        .await
+        self.off_thread(move || stored.parse()?.new_partials(&psbt)).await
     }
 
-    /// Returns the places whose signatures an earlier request with this Idempotency-Key recorded.
-    async fn imported(
+    /// Returns whether an earlier request with this Idempotency-Key recorded a signature.
+    async fn has_imported(
         &self,
         caller: &Caller,
         idempotency: &IdempotentRequest,
-    ) -> Result<Vec<u32>, ApiError> {
-        let mut places = Vec::new();
+    ) -> Result<bool, ApiError> {
         for place in 1..=MAX_COSIGNERS {
             let key = idempotency.clone().part(&place.to_string()).into_key(caller);
             // Without a position, that request recorded nothing for this place.
             let outcome = self.bus().stored_outcome(&key).await?;
-            places.extend(outcome.and_then(|outcome| outcome.position).map(|_| place));
+            if outcome.is_some_and(|outcome| outcome.position.is_some()) {
+                return Ok(true);
+            }
         }
-        Ok(places)
+        Ok(false)
     }
 
     /// Empty if the wallet has no cosigners, or nothing waits for signatures.

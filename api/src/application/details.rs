@@ -28,7 +28,7 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_projections::{
-    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, PROPOSALS, Projection,
+    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, ObjectType, PROPOSALS, Projection,
     QueryError, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
@@ -60,7 +60,13 @@ pub(super) const PARENT: &str = "parent";
 
 /// The column that identifies a single row.
 pub fn key_column(projection: &Projection) -> &'static str {
-    projection.key.first().copied().unwrap_or("position")
+    let key = || projection.key.first().copied().unwrap_or("position");
+    ObjectType::for_projection(projection).map_or_else(key, ObjectType::id_column)
+}
+
+/// What the API calls a row of the projection.
+pub(crate) fn public_name(projection: &Projection) -> &'static str {
+    ObjectType::for_projection(projection).map_or(projection.row, |object| object.name)
 }
 
 /// The added fields of each projection.
@@ -78,12 +84,11 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
     (&DEPOSITS, &[DEPOSIT_STATE_REASON, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, CONFIRMED_IN]),
     (&ATTEMPTS, &[EFFECT]),
     (&WALLETS, &[WALLET_STATE_REASON, LEFT_BEHIND]),
-    (&ADDRESSES, &[FULL_PATH]),
+    (&ADDRESSES, &[FULL_PATH, INVOICE, INVOICE_EXPIRES_AT]),
     (&KEYS, &[KEY_STATE_REASON, NOT_BACKED_UP]),
     (&KEY_BACKUPS, &[DRILL_DUE_AT, DRILL_OVERDUE]),
     (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND]),
     (&RESERVES, &[RESERVES_STATE_REASON, UNPROVEN_WALLETS]),
-    (&POSTINGS, &[RECEIPT]),
     (&PROPOSALS, &[LAPSED_VOTERS]),
 ];
 
@@ -105,25 +110,34 @@ pub(super) fn lapsed_voters(application: &Application, row: &Row) -> Result<Valu
     Ok(json!(voters))
 }
 
-const RECEIPT: ComputedField = ComputedField {
+/// The log has no invoices, so only the request that creates one sets this field and the next.
+const INVOICE: ComputedField = ComputedField {
     column: Column::text(
-        "receipt",
-        "/api/v1/postings/1200/receipt?event=3",
-        "The path that returns the posting's receipt.",
-    ),
-    read: |_, _, row| {
-        Ok(format!("/api/v1/postings/{}/receipt?event={}", row.position(), row.get("number"))
-            .into())
-    },
+        "invoice",
+        "lnbc500m1p5k…",
+        "On a payment channel network: the invoice for the requested amount. Only the response to that request has it.",
+    )
+    .optional(),
+    read: |_, _, _| Ok(Value::Null),
+};
+
+const INVOICE_EXPIRES_AT: ComputedField = ComputedField {
+    column: Column::time("invoice_expires_at", "When `invoice` expires.").optional(),
+    read: |_, _, _| Ok(Value::Null),
 };
 
 const WALLET_STATE_REASON: ComputedField = ComputedField {
-    column: Column::reason("state_reason",
-        "If something is to be moved to the wallet's omnibus address, or to its successor: what this \
-         waits for.",
+    column: Column::reason(
+        "state_reason",
+        "What the generation of the wallet's key waits for, or a transfer to its omnibus address or successor.",
     )
     .optional(),
-    read: |application, presenter, row| waiting(application, presenter, &[InternalTransfers::NAME], row, "wallet"),
+    read: |application, presenter, row| {
+        if row.text("state") == "generating" {
+            return waiting(application, presenter, &[Ceremonies::NAME, Proofs::NAME], row, "key");
+        }
+        waiting(application, presenter, &[InternalTransfers::NAME], row, "wallet")
+    },
 };
 
 const LEFT_BEHIND: ComputedField = ComputedField {

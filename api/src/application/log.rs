@@ -1,6 +1,10 @@
 //! The log, byte by byte as it is stored, and the proofs with which others can check it.
 
-use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use futures::{Stream, TryStreamExt as _, stream};
 use serde::Deserialize;
@@ -22,17 +26,17 @@ use super::{
 use crate::{authorization::LOG_READERS, reasons};
 
 /// The longest time for which a caller can wait for new entries. It is less than the time limit of a request.
-const MAX_WAIT_S: u64 = 20;
+pub(crate) const MAX_WAIT_S: u64 = 20;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_events",
-            "/api/v1/events",
+            "read_log_entries",
+            "/api/v1/log/entries",
             |application, call: Call<Feed>| async move {
                 let Feed { limit, after, wait_s } = call.request;
-                application.events(after.unwrap_or(0), limit, wait_s).await
+                application.log_entries(after.unwrap_or(0), limit, wait_s).await
             },
         )
         .says(
@@ -73,37 +77,30 @@ struct Feed {
 )]
 impl Application {
     /// Returns the entries after a position. If there are none yet, it waits for one, up to `wait_s` seconds.
-    pub async fn events(
+    pub async fn log_entries(
         &self,
         after: u64,
         limit: Option<u32>,
         wait_s: Option<u64>,
-    ) -> Result<views::EventPage, ApiError> {
+    ) -> Result<views::LogEntryPage, ApiError> {
         let limit = page_limit(limit)?;
         let from = position_after(after)?;
-        if let Some(seconds) = wait_s {
-            self.wait_for_entry(after, seconds).await?;
-        }
+        self.wait_for_entry(after, wait_limit("wait_s", wait_s)?).await?;
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         let records = self.stop_if_corrupt(self.bus().log().read_from(from, limit).await)?;
         let items: Vec<_> = records.iter().map(entry_view).collect();
         let cursor = items.last().map_or(after, |last| last.position);
         let next = Some(cursor).filter(|last| *last < self.bus().log().head().position.get());
-        Ok(views::EventPage { items, next, cursor })
+        Ok(views::LogEntryPage { items, next, cursor })
     }
 
-    /// Returns at the next entry, or after `seconds`.
-    async fn wait_for_entry(&self, after: u64, seconds: u64) -> Result<(), ApiError> {
-        if seconds > MAX_WAIT_S {
-            let reason = format!("expected 0 to {MAX_WAIT_S}, but got {seconds}");
-            return Err(ApiError::invalid_field("wait_s", reason));
-        }
+    /// Returns once the log has an entry after a position, or after `max_wait`.
+    async fn wait_for_entry(&self, after: u64, max_wait: Duration) -> Result<(), ApiError> {
         let log = self.bus().log();
-        if log.head().position.get() > after {
+        if max_wait.is_zero() || log.head().position.get() > after {
             return Ok(());
         }
         let mut subscription = log.subscribe(position_after(after)?);
-        let max_wait = std::time::Duration::from_secs(seconds);
         match tokio::time::timeout(max_wait, subscription.next_batch()).await {
             Ok(batch) => self.stop_if_corrupt(batch.map(|_| ())),
             Err(_elapsed) => Ok(()),
@@ -158,6 +155,16 @@ impl Application {
             Some(reason) => format!("ready\nno new checkpoint: {reason}\n"),
         })
     }
+}
+
+/// Checks the parameter `field`, which is how many seconds a long poll may wait.
+pub(super) fn wait_limit(field: &str, seconds: Option<u64>) -> Result<Duration, ApiError> {
+    let seconds = seconds.unwrap_or(0);
+    if seconds > MAX_WAIT_S {
+        let problem = format!("expected 0 to {MAX_WAIT_S}, but got {seconds}");
+        return Err(ApiError::invalid_field(field, problem));
+    }
+    Ok(Duration::from_secs(seconds))
 }
 
 fn position_after(after: u64) -> Result<Position, ApiError> {

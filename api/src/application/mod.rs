@@ -3,6 +3,7 @@
 
 mod approvals;
 mod assets;
+mod book_transfers;
 mod bulk_approval;
 mod calls;
 mod clients;
@@ -10,6 +11,7 @@ mod compliance;
 mod contacts;
 mod cosigners;
 mod details;
+mod events;
 mod freezes;
 mod halts;
 mod idempotency;
@@ -18,6 +20,7 @@ mod interruptions;
 mod keys;
 mod log;
 mod metrics;
+mod objects;
 mod offline_sessions;
 mod operation;
 mod orders;
@@ -38,21 +41,26 @@ pub mod views;
 mod wallets;
 mod webhooks;
 
-pub use approvals::PasskeyToUse;
+pub use approvals::{PasskeyToUse, VoteRequest};
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
+pub(crate) use details::public_name;
 pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
+pub(crate) use events::EventQuery;
 pub use freezes::{Queue, Waiting};
 pub use idempotency::IdempotentRequest;
 pub(crate) use input::{read_json, read_query_string};
+pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
+pub(crate) use objects::{UNVERIFIED, unverified_fields};
 pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;
 pub use paging::{InvalidCursor, ListCursor, ListOrder, Paging};
 pub use presenter::ReasonPresenter;
 pub use proposals::proposal_kinds;
+pub use reserves::client_proof_file;
 pub use search::LookFor;
-pub(crate) use search::as_written;
+pub(crate) use search::{as_written, filter_spelling};
 pub use statements::AccountStatement;
 
 use std::{
@@ -62,7 +70,7 @@ use std::{
     time::Duration,
 };
 
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use strongroom_commands::{
     Bus, ChainNodes, CommandError, Outcome, Request, checkpoints::Checkpoints,
     reconciliation::LastComparison, signers::Signers, worker::WorkerHandle,
@@ -84,11 +92,13 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
         assets::operations(),
+        book_transfers::operations(),
         bulk_approval::operations(),
         clients::operations(),
         compliance::operations(),
         contacts::operations(),
         cosigners::operations(),
+        events::operations(),
         freezes::operations(),
         halts::operations(),
         interruptions::operations(),
@@ -148,6 +158,8 @@ pub struct ApplicationParts {
     pub state: ServerState,
     /// The file that `strongroom-server backup` writes when it has finished.
     pub last_backup: PathBuf,
+    /// The directory into which `strongroom-server reserves export` writes each proof by default.
+    pub reserves_directory: PathBuf,
     /// The origin of the pages on which users approve.
     pub origin: String,
 }
@@ -238,6 +250,31 @@ impl Application {
         self.stop_if_corrupt(parse_response(
             self.execute(caller, idempotency, command, response).await?,
         ))
+    }
+
+    /// Executes a command that creates the object `id`, and returns the ID of the object that the first request
+    /// with this idempotency key created.
+    ///
+    /// While the projections are behind, it fails before it has any effect. The object couldn't be returned, and each
+    /// retry without an idempotency key would create another.
+    async fn create<I: Serialize + DeserializeOwned>(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        command: Command,
+        id: I,
+    ) -> Result<I, ApiError> {
+        self.require_current_projections().await?;
+        let outcome = self.execute(caller, idempotency, command, views::json(&id)).await?;
+        // Another build may have stored another kind of outcome under the key.
+        serde_json::from_value(outcome.subject).map_err(|_| ApiError::KeyReused)
+    }
+
+    /// Fails unless the projections soon have applied all entries that the log has now. This forces no commit.
+    async fn require_current_projections(&self) -> Result<(), ApiError> {
+        let head = self.bus().log().head().position.get();
+        let deadline = Instant::now() + CONSISTENT_WITHIN;
+        Ok(self.0.parts.projections.wait_until_applied(head, deadline).await?)
     }
 
     /// Reads from the projections, after they contain all entries that the log has now.

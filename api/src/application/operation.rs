@@ -72,6 +72,8 @@ impl DocumentedType {
 pub struct Operation {
     /// A verb and a noun, in `snake_case`. Service accounts' scopes use it.
     pub name: &'static str,
+    /// The OpenAPI `operationId`, from which SDK methods and GraphQL fields get their names.
+    pub id: &'static str,
     pub method: &'static str,
     pub path: &'static str,
     pub permission: Permission,
@@ -187,6 +189,8 @@ impl Operation {
         });
         Self {
             name,
+            // GraphQL's queries need no verb.
+            id: name.strip_prefix("read_").unwrap_or(name),
             method: "GET",
             path,
             permission: Permission::reading(READERS),
@@ -211,6 +215,11 @@ impl Operation {
     /// Documents the operation: one sentence, and what callers must know besides.
     pub(super) fn says(self, summary: &'static str, description: &'static str) -> Self {
         Self { summary, description, ..self }
+    }
+
+    /// Sets [`Self::id`], if the API calls the object something else than the log does.
+    pub(super) fn published_as(self, id: &'static str) -> Self {
+        Self { id, ..self }
     }
 
     /// Sets the HTTP status of a success. Default: 200.

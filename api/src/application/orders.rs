@@ -9,21 +9,18 @@ use std::{iter, slice};
 use strongroom_api_types::{RequestTransaction, RequestedCall};
 use strongroom_commands::recorded;
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Command, ErrorCode, Event, Intent, RecordedEntry, Refusal,
-    State, Stream,
+    AccountId, Amount, Asset, ClientId, Command, Date, ErrorCode, Event, Intent, RecordedEntry,
+    Refusal, State, Stream, TransferId,
     call::Function,
     policy::{decimal_places, parse_amount},
-    proposal::{BookTransfer, Subject},
-    reasons::{external_id_used_by_book_transfer, external_id_used_by_transfer},
+    reasons::external_id_used_by_transfer,
     transfer::TransferEvent,
 };
-use strongroom_projections::{
-    ACCOUNTS, Filter, PAGE_LIMIT, PROPOSALS, Page, Projection, TRANSFERS,
-};
+use strongroom_projections::{ACCOUNTS, Filter, PAGE_LIMIT, Page, Projection, TRANSFERS};
 use strongroom_store::Position;
 use tokio::time::Instant;
 
-use super::{ApiError, Application, CONSISTENT_WITHIN, Caller, views};
+use super::{ApiError, Application, CONSISTENT_WITHIN, Caller};
 use crate::reasons;
 
 /// A request for a withdrawal that the caller may make, with its amounts in base units.
@@ -73,7 +70,7 @@ fn is_same_call(requested: Option<&RequestedCall>, intent: &Intent) -> bool {
 
 /// The withdrawal that an identical order created.
 pub(super) struct OriginalWithdrawal {
-    pub(super) response: views::TransactionRequested,
+    pub(super) transfer: TransferId,
     pub(super) max_fee: Amount,
     /// The events of the entry that requested it.
     pub(super) events: Vec<(Stream, Event)>,
@@ -81,8 +78,8 @@ pub(super) struct OriginalWithdrawal {
 
 impl OriginalWithdrawal {
     /// Returns what the first request got, which may be the policy's refusal.
-    pub(super) fn into_response(self) -> Result<views::TransactionRequested, ApiError> {
-        refusal_in(self.events).map_or(Ok(self.response), Err)
+    pub(super) fn into_outcome(self) -> Result<TransferId, ApiError> {
+        refusal_in(self.events).map_or(Ok(self.transfer), Err)
     }
 }
 
@@ -99,7 +96,7 @@ pub(super) fn refusal_in(events: Vec<(Stream, Event)>) -> Option<ApiError> {
 }
 
 /// Reads the amount that a request has in `field` or in its `_decimal` twin.
-fn read_amount(
+pub(super) fn read_amount(
     state: &State,
     field: &str,
     asset: Asset,
@@ -116,11 +113,27 @@ fn read_amount(
         .map_err(|error| ApiError::invalid_field(&format!("{field}_decimal"), error))
 }
 
-fn index_mismatch() -> ApiError {
+pub(super) fn index_mismatch() -> ApiError {
     ApiError::Corrupt("the index of external IDs doesn't match the log".to_owned())
 }
 
+/// How many days before today a new order may be dated.
+const MAX_ORDER_AGE_DAYS: u64 = 5;
+
 impl Application {
+    /// Returns the date of a new order. `decide` refuses an old one only once the log has pruned that time, so without
+    /// this check an order would pass in a young deployment, and fail a week later.
+    pub(super) fn order_date(&self, requested: Option<Date>) -> Result<Date, ApiError> {
+        let today = Date::from_timestamp(self.bus().now());
+        let (date, oldest) = (requested.unwrap_or(today), today.minus(MAX_ORDER_AGE_DAYS));
+        // A caller whose clock is slightly ahead may already be in the next day. `decide` judges that.
+        if (oldest..=today.plus(1)).contains(&date) {
+            return Ok(date);
+        }
+        let problem = format!("expected a day from {oldest} to {today}, in UTC");
+        Err(ApiError::invalid_field("order_date", problem))
+    }
+
     /// Checks that the caller may act for the paying client, and converts the amounts.
     pub(super) fn withdrawal_order(
         &self,
@@ -160,8 +173,7 @@ impl Application {
                 "send either this field or `account_id`",
             ));
         };
-        let missing = || ApiError::NotFound { what: "client", id: client.to_string() };
-        Self::require_client(caller, Some(client), missing)?;
+        self.require_known_client(caller, client)?;
         Ok(Some(client))
     }
 
@@ -209,8 +221,8 @@ impl Application {
         filter.cells.push(("client", client.to_string().into()));
         let Some(entry) = self.first_entry(&TRANSFERS, filter).await? else { return Ok(None) };
         let was_deferred = matches!(entry.command, Command::RequestDeferredTransfer { .. });
-        let (Command::RequestTransfer { intent, proposal, expires_at, .. }
-        | Command::RequestDeferredTransfer { intent, proposal, expires_at, .. }) = &entry.command
+        let (Command::RequestTransfer { intent, .. }
+        | Command::RequestDeferredTransfer { intent, .. }) = &entry.command
         else {
             return self.stop_if_corrupt(Err(index_mismatch()));
         };
@@ -220,39 +232,7 @@ impl Application {
             let refusal = Refusal::new(ErrorCode::ExternalIdConflict, reason);
             return Err(ApiError::RefusedAndRecorded { refusal, transfer });
         }
-        let response = views::TransactionRequested {
-            transaction: transfer.to_string(),
-            proposal: proposal.to_string(),
-            expires_at: expires_at.to_string(),
-            position: Some(entry.head.position.get()),
-        };
-        Ok(Some(OriginalWithdrawal { response, max_fee: intent.max_fee, events: entry.events }))
-    }
-
-    /// Like [`Self::original_withdrawal`], for a book transfer.
-    pub(super) async fn original_book_transfer(
-        &self,
-        order: &BookTransfer,
-    ) -> Result<Option<views::ProposalOpened>, ApiError> {
-        let mut filter = Filter::equals("external_id", order.external_id.as_str());
-        filter.cells.push(("kind", "book_transfer".into()));
-        let Some(entry) = self.first_entry(&PROPOSALS, filter).await? else { return Ok(None) };
-        let Command::Propose {
-            proposal, subject: Subject::BookTransfer(original), expires_at, ..
-        } = &entry.command
-        else {
-            return self.stop_if_corrupt(Err(index_mismatch()));
-        };
-        if (&original.from, &original.to) != (&order.from, &order.to) {
-            let reason = external_id_used_by_book_transfer(*proposal);
-            let refusal = Refusal::new(ErrorCode::ExternalIdConflict, reason);
-            return Err(ApiError::AlreadyProposed { refusal, proposal: *proposal });
-        }
-        Ok(Some(views::ProposalOpened {
-            proposal: proposal.to_string(),
-            expires_at: expires_at.to_string(),
-            position: Some(entry.head.position.get()),
-        }))
+        Ok(Some(OriginalWithdrawal { transfer, max_fee: intent.max_fee, events: entry.events }))
     }
 
     /// Returns whether a concurrent request may have caused an order's refusal, by taking its external ID or its
@@ -268,7 +248,7 @@ impl Application {
     }
 
     /// Reads the entry that created the first row that `filter` selects.
-    async fn first_entry(
+    pub(super) async fn first_entry(
         &self,
         projection: &'static Projection,
         filter: Filter,

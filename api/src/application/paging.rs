@@ -3,14 +3,42 @@
 use std::{fmt, str::FromStr};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
-use strongroom_projections::{PAGE_LIMIT, Page, RowPage, Sort};
+use strongroom_projections::{EVENTS, PAGE_LIMIT, Page, RowPage, Sort};
 
 use super::ApiError;
 
 /// The value of `object` in every page of a list.
 pub(crate) const LIST_OBJECT: &str = "list";
+
+/// Declares a list that always fits on one page. It is built by collecting its items.
+macro_rules! list_of {
+    ($(#[$doc:meta])* $name:ident: $item:ty) => {
+        $(#[$doc])*
+        #[derive(serde::Serialize, utoipa::ToSchema)]
+        struct $name {
+            /// Always `list`.
+            #[schema(example = "list")]
+            object: &'static str,
+            /// All items.
+            data: Vec<$item>,
+            /// Always false.
+            #[schema(example = false)]
+            has_more: bool,
+            /// Always null, because this list takes no cursor.
+            next_cursor: Option<String>,
+        }
+
+        impl FromIterator<$item> for $name {
+            fn from_iter<I: IntoIterator<Item = $item>>(items: I) -> Self {
+                let data = items.into_iter().collect();
+                Self { object: super::LIST_OBJECT, data, has_more: false, next_cursor: None }
+            }
+        }
+    };
+}
+pub(super) use list_of;
 
 /// The part of a list that a caller asks for.
 #[derive(Clone, Debug, Default)]
@@ -62,17 +90,45 @@ pub struct ListCursor {
     row: Option<u64>,
     /// That row's value in the sort column. Several rows can have the same, so both are needed.
     sort_value: Option<String>,
+    /// The list whose rows it counts. In another list, it would silently skip rows.
+    list: Option<String>,
 }
+
+/// The fields of a [`ListCursor`], as they are encoded.
+#[derive(Deserialize)]
+struct EncodedCursor(Option<u64>, Option<String>, #[serde(default)] Option<String>);
 
 /// A string that the server never returned as a [`ListCursor`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("expected the `next_cursor` of an earlier response, unchanged")]
+#[error("expected the `next_cursor` of an earlier response of this list, unchanged")]
 pub struct InvalidCursor;
 
 impl ListCursor {
     /// Returns the place after a page of an unsorted list. An empty page ends where it began.
     pub(super) fn after_row(page: Page, last: Option<u64>) -> Self {
-        Self { row: last.or(page.after), sort_value: None }
+        Self { row: last.or(page.after), ..Self::default() }
+    }
+
+    /// Ties the cursor to a list. Fails if it is from another.
+    pub(crate) fn within(self, list: &str) -> Result<Self, InvalidCursor> {
+        if self.list.as_ref().is_some_and(|own| own != list) {
+            return Err(InvalidCursor);
+        }
+        Ok(Self { list: Some(list.to_owned()), ..self })
+    }
+
+    /// Returns the place after an event. It has the event's ID, by which a cursor of another history is detected.
+    pub(super) fn after_event(number: u64, id: &str) -> Self {
+        Self {
+            row: Some(number),
+            sort_value: Some(id.to_owned()),
+            list: Some(EVENTS.name.to_owned()),
+        }
+    }
+
+    /// The inverse of [`Self::after_event`]. `None` at the beginning of the list.
+    pub(super) fn event(&self) -> Option<(u64, &str)> {
+        Some((self.row?, self.sort_value.as_deref().unwrap_or_default()))
     }
 
     /// Returns the place after a page that began at this cursor.
@@ -84,7 +140,7 @@ impl ListCursor {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             if value.is_null() { String::new() } else { text }
         });
-        Self { row: page.last, sort_value }
+        Self { row: page.last, sort_value, ..self }
     }
 
     /// Returns the last row's value in the sort column, or `None` at the beginning of the list.
@@ -96,8 +152,15 @@ impl ListCursor {
 
 impl fmt::Display for ListCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let json = serde_json::to_vec(&(self.row, &self.sort_value)).map_err(|_| fmt::Error)?;
+        let json = serde_json::to_vec(&(self.row, &self.sort_value, &self.list))
+            .map_err(|_| fmt::Error)?;
         f.write_str(&URL_SAFE_NO_PAD.encode(json))
+    }
+}
+
+impl Serialize for ListCursor {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 
@@ -110,9 +173,9 @@ impl FromStr for ListCursor {
             return Ok(Self::default());
         }
         let json = URL_SAFE_NO_PAD.decode(text).map_err(|_| InvalidCursor)?;
-        let (row, sort_value): (Option<u64>, Option<String>) =
+        let EncodedCursor(row, sort_value, list) =
             serde_json::from_slice(&json).map_err(|_| InvalidCursor)?;
-        Ok(Self { row, sort_value })
+        Ok(Self { row, sort_value, list })
     }
 }
 
@@ -130,12 +193,18 @@ mod tests {
 
     #[test]
     fn a_cursor_survives_a_url_and_rejects_other_strings() {
-        let sorted = ListCursor { row: Some(7), sort_value: Some("a&b=ü?".to_owned()) };
+        let sorted =
+            ListCursor { row: Some(7), sort_value: Some("a&b=ü?".to_owned()), list: None };
         for cursor in [ListCursor::default(), sorted] {
             let text = cursor.to_string();
             assert!(text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)));
             assert_eq!(text.parse::<ListCursor>(), Ok(cursor));
         }
+        let of_clients = ListCursor::default().within("clients").unwrap().to_string();
+        assert_eq!(
+            of_clients.parse::<ListCursor>().unwrap().within("deposits"),
+            Err(InvalidCursor)
+        );
         for text in ["7", "1200", "null", "a b"] {
             assert_eq!(text.parse::<ListCursor>(), Err(InvalidCursor), "{text}");
         }

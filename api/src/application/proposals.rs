@@ -1,8 +1,6 @@
 //! Opens proposals: questions that a quorum decides. Each kind has a permission of its own, such as `propose_unfreeze`.
 
-use serde::de::DeserializeOwned;
-use serde_json::json;
-use strongroom_api_types::OpenProposal;
+use serde::Deserialize;
 use strongroom_chains::{canonicalize, parse_address};
 use strongroom_commands::internal_transfers::suggested_total;
 use strongroom_domain::{
@@ -14,30 +12,28 @@ use strongroom_domain::{
     proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
+use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::post, read_json,
-    views,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects, operation::post,
+    read_json,
 };
 use crate::reasons;
 
 /// A policy can be half as long as an entry of the log, because the entry contains the command and its events.
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
-/// The longest request for a book transfer. It has room for 1,000 accounts with amounts of any size.
-const MAX_BOOK_TRANSFER_BYTES: usize = 128 * 1024;
 /// The longest request for another proposal. Signers keep open ones in memory, and a user can have a thousand.
 const MAX_OTHER_BYTES: usize = 64 * 1024;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("propose", "/api/v1/proposals", Application::open_proposal)
+        post("propose", "/api/v1/approvals", Application::open_proposal)
+            .published_as("create_approval")
             .says(
-                "Asks a quorum to decide something.",
-                "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
-                 for transfers that are stuck have routes of their own. A book transfer whose external ID was \
-                 used returns the original if it is identical, and is otherwise refused with the code \
-                 `external_id_conflict`.",
+                "Opens an approval request.",
+                "Each kind needs a permission of its own. Transactions, book transfers, keys and recovery \
+                 actions have routes of their own.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -45,9 +41,22 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
+/// The question, and how long users can vote on it.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct OpenProposal {
+    /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
+    /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `max_fee`.
+    /// The server also fills in the `content` of `confirm_on_chain`.
+    #[schema(value_type = Object)]
+    subject: Subject,
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
+    expires_in_s: Option<u64>,
+}
+
 /// These kinds have routes of their own, because the server adds something to the request.
-const WITH_OWN_ROUTES: [&str; 5] =
-    ["transfer", "key_ceremony", "change_key", "raise_max_fee", "cancel_on_chain"];
+const WITH_OWN_ROUTES: [&str; 6] =
+    ["transfer", "book_transfer", "key_ceremony", "change_key", "raise_max_fee", "cancel_on_chain"];
 
 /// The kinds that [`Application::open_proposal`] opens.
 pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
@@ -56,9 +65,7 @@ pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
 
 fn permission_name(body: &[u8]) -> Result<String, ApiError> {
     let OpenProposal { subject, .. } = read_json(body)?;
-    let is_book_transfer = matches!(subject, Subject::BookTransfer(_));
-    let max_bytes = if is_book_transfer { MAX_BOOK_TRANSFER_BYTES } else { MAX_OTHER_BYTES };
-    if body.len() > max_bytes && !matches!(subject, Subject::PolicyChange(_)) {
+    if body.len() > MAX_OTHER_BYTES && !matches!(subject, Subject::PolicyChange(_)) {
         return Err(ApiError::TooLarge);
     }
     let name = subject.name();
@@ -70,44 +77,28 @@ fn permission_name(body: &[u8]) -> Result<String, ApiError> {
 }
 
 impl Application {
-    async fn open_proposal(
-        self,
-        call: Call<OpenProposal>,
-    ) -> Result<views::ProposalOpened, ApiError> {
+    async fn open_proposal(self, call: Call<OpenProposal>) -> Result<objects::Approval, ApiError> {
         let OpenProposal { subject, expires_in_s } = call.request;
         let subject = self.complete(subject).await?;
-        let Subject::BookTransfer(order) = &subject else {
-            return self.propose(&call.caller, call.idempotency, subject, expires_in_s).await;
-        };
-        if let Some(original) = self.original_book_transfer(order).await? {
-            return Ok(original);
-        }
-        let result: Result<views::ProposalOpened, ApiError> =
-            self.propose(&call.caller, call.idempotency, subject.clone(), expires_in_s).await;
-        if self.lost_race(result.as_ref().err()).await?
-            && let Some(original) = self.original_book_transfer(order).await?
-        {
-            return Ok(original);
-        }
-        result
+        let proposal = self.propose(&call.caller, call.idempotency, subject, expires_in_s).await?;
+        self.written(&call.caller, proposal).await
     }
 
-    /// Asks the quorum that decides about `subject`.
-    pub(super) async fn propose<T: DeserializeOwned>(
+    /// Opens a proposal for the quorum that decides about `subject`.
+    pub(super) async fn propose(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
         subject: Subject,
         expires_in_s: Option<u64>,
-    ) -> Result<T, ApiError> {
+    ) -> Result<ProposalId, ApiError> {
         let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let longest_s = self.bus().read(|state| {
             state.governance.in_force().ok().map(|active| active.proposal_lifetime_s(&subject))
         });
         let expires_at = self.expiry(expires_in_s.or(longest_s));
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
-        let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
-        self.respond(caller, idempotency, command, response).await
+        self.create(caller, idempotency, command, proposal).await
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.

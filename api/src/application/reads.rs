@@ -8,11 +8,10 @@ use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
     ENTRIES, Filter, Kind, Page, Projection, QueryError, Row, RowPage, TRANSFERS, View,
 };
-use tokio::time::Instant;
 
 use super::{
-    ApiError, Application, CONSISTENT_WITHIN, Caller, Operation, ReasonPresenter,
-    details::{Detail, PARENT, added_to, key_column},
+    ApiError, Application, Caller, Operation, ReasonPresenter,
+    details::{Detail, PARENT, added_to, key_column, public_name},
     operation::get,
     presenter::reason_columns,
     views,
@@ -89,15 +88,24 @@ impl Application {
         let id = id.to_string();
         let filter =
             Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
-        let projections = &self.0.parts.projections;
-        let head = self.bus().log().head().position.get();
-        projections.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
-        let row = self.stop_if_corrupt(projections.find_applied(projection, &filter).await)?;
-        let mut row = row.ok_or(ApiError::NotFound { what: projection.row, id })?;
+        self.require_current_projections().await?;
+        let row = self.applied_row(caller, projection, &filter).await?;
+        row.ok_or(ApiError::NotFound { what: public_name(projection), id })
+    }
+
+    /// Reads the row that `filter` identifies through an index, with its computed fields.
+    pub(super) async fn applied_row(
+        &self,
+        caller: &Caller,
+        projection: &'static Projection,
+        filter: &Filter,
+    ) -> Result<Option<Row>, ApiError> {
+        let row = self.0.parts.projections.find_applied(projection, filter).await;
+        let Some(mut row) = self.stop_if_corrupt(row)? else { return Ok(None) };
         let has_reasons = reason_columns(projection).any(|column| !row.get(column.name).is_null());
         let presenter = self.presenter_with(caller, has_reasons).await;
         self.stop_if_corrupt(self.add_fields(&presenter, projection, &mut row))?;
-        Ok(row)
+        Ok(Some(row))
     }
 
     /// Reads one row by its key, with the rows and fields that `details` lists.
@@ -121,7 +129,7 @@ impl Application {
             }
             application.with_details(&presenter, view, projection, details, row).map(Some)
         });
-        item.await?.ok_or(ApiError::NotFound { what: projection.row, id })
+        item.await?.ok_or(ApiError::NotFound { what: public_name(projection), id })
     }
 
     /// Returns an object with the row and each of its details, by name.

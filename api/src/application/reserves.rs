@@ -1,16 +1,28 @@
 //! Proofs of reserves: users end a proof that a quorum has approved, and comment on its result. In between, the job
 //! `reserves` does the work. The log calls each proof an epoch.
 
-use serde::Deserialize;
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
+
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    Command, Digest,
+    ClientId, Command, Digest,
     governance::Role,
     reserves::{self, Remark},
 };
-use utoipa::ToSchema;
+use strongroom_projections::{Filter, Page, RESERVES};
+use utoipa::{IntoParams, ToSchema};
+use uuid::Uuid;
 
-use super::{ApiError, Application, Call, Operation, operation::post, views};
+use super::{
+    ApiError, Application, Call, Operation,
+    operation::{get_with_query, post},
+    views,
+};
+use crate::reasons;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -35,7 +47,87 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::Officer, Role::Auditor, Role::Regulator])
             .status(201),
+        get_with_query(
+            "read_reserves_proof",
+            "/api/v1/clients/{id}/reserves-proof",
+            Application::reserves_proof,
+        )
+        .says(
+            "Returns a client's proof that a proof of reserves counts its balances.",
+            "Give the client `proof` and `receipt`, which it can verify offline. They exist once the \
+             operator has run `strongroom-server reserves export` for a sealed proof.",
+        )
+        .for_one_client(),
     ]
+}
+
+/// Selects a proof of reserves.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ReadReservesProof {
+    /// The proof's number. Default: the newest that is sealed.
+    epoch: Option<u32>,
+}
+
+/// A client's part of a proof of reserves.
+#[derive(Serialize, ToSchema)]
+struct ReservesProof {
+    /// Always `reserves_proof`.
+    #[schema(example = "reserves_proof")]
+    object: &'static str,
+    /// The client.
+    client_id: Uuid,
+    /// The proof's number.
+    epoch: u32,
+    /// The client's file, in JSON Lines: its balance in each asset, with the path in the Merkle sum tree.
+    #[schema(example = "{\"client\":\"0193a5b0-…\"}\n…")]
+    proof: String,
+    /// The receipt that ties the tree's root to the log (C2SP tlog-proof).
+    #[schema(example = "c2sp.org/tlog-proof@v1\n…")]
+    receipt: String,
+}
+
+/// Returns the path of a client's file in the directory `clients` of an exported proof.
+pub fn client_proof_file(clients: &Path, client: Uuid) -> PathBuf {
+    let last_byte = client.as_bytes().last().copied().unwrap_or_default();
+    clients.join(format!("{last_byte:02x}/{client}.jsonl"))
+}
+
+/// Reads a file of an exported proof. `None` if it doesn't exist.
+async fn read_exported(path: PathBuf) -> Result<Option<String>, ApiError> {
+    match tokio::fs::read_to_string(path).await {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(ApiError::Unavailable(format!("the proof can't be read: {error}"))),
+    }
+}
+
+impl Application {
+    /// Serves the files of an export. Building the trees again would take a pass over the whole log.
+    async fn reserves_proof(
+        self,
+        call: Call<ReadReservesProof>,
+    ) -> Result<ReservesProof, ApiError> {
+        let client: ClientId = call.id()?;
+        self.require_known_client(&call.caller, client)?;
+        let mut sealed = Filter::equals("state", "sealed");
+        sealed.cells.extend(call.request.epoch.map(|epoch| ("epoch", epoch.into())));
+        let (rows, _) =
+            self.read(move |view| view.page(&RESERVES, &sealed, Page::newest(1))).await?;
+        let row =
+            rows.first().ok_or_else(|| ApiError::Missing(reasons::reserves_proof_not_sealed()))?;
+        let epoch: u32 = self.stop_if_corrupt(row.read("epoch"))?;
+        let directory = self.0.parts.reserves_directory.join(epoch.to_string());
+        // An export writes the receipt last.
+        let receipt = read_exported(directory.join("public/epoch.receipt")).await?;
+        let receipt = receipt
+            .ok_or_else(|| ApiError::Missing(reasons::reserves_proof_not_exported(epoch)))?;
+        let proof = read_exported(client_proof_file(&directory.join("clients"), client.0)).await?;
+        let proof =
+            proof.ok_or_else(|| ApiError::Missing(reasons::reserves_proof_omits_client(epoch)))?;
+        Ok(ReservesProof { object: "reserves_proof", client_id: client.0, epoch, proof, receipt })
+    }
 }
 
 /// The proof of reserves to seal.

@@ -2,7 +2,7 @@
 //! sibling itself is created by an `extend_wallet` proposal.
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     AccountId, Address, AddressPath, ClientId, Command, ErrorCode, Network, Refusal, State,
@@ -12,11 +12,11 @@ use strongroom_domain::{
     reasons,
     wallet::{ActiveWallet, AddressDerived},
 };
-use strongroom_projections::{ACCOUNTS, Filter, Page};
+use strongroom_projections::{ACCOUNTS, ADDRESSES, Filter, Page};
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::post, views,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects, operation::post,
 };
 
 /// How many of a client's accounts are searched for an unrestricted one, before another is opened.
@@ -49,7 +49,7 @@ struct MirrorAddress {
     /// The same client's account in the native asset of the sibling's network. Defaults to the
     /// client's existing account, or else a new one.
     #[schema(value_type = Option<Uuid>)]
-    account: Option<AccountId>,
+    account_id: Option<AccountId>,
 }
 
 /// An address that is about to be mirrored in the sibling `wallet`.
@@ -64,18 +64,18 @@ struct PlannedMirror {
 }
 
 impl Application {
-    async fn mirror_address(
-        self,
-        call: Call<MirrorAddress>,
-    ) -> Result<views::AddressGiven, ApiError> {
+    async fn mirror_address(self, call: Call<MirrorAddress>) -> Result<objects::Address, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
+        self.require_current_projections().await?;
         let _turn = self.0.deriving.lock().await;
         let (omnibus, requested) = self.bus().read(|state| plan(state, wallet, &request))?;
         if let Some(omnibus) = omnibus {
             self.mirror(&caller, idempotency.clone().part("omnibus"), omnibus).await?;
         }
-        self.mirror(&caller, idempotency, requested).await
+        let address = self.mirror(&caller, idempotency, requested).await?;
+        let row = self.written_address(&caller, wallet, &address).await?;
+        Ok(objects::Address(self.row_to_json(&ADDRESSES, row)))
     }
 
     async fn mirror(
@@ -83,18 +83,14 @@ impl Application {
         caller: &Caller,
         idempotency: IdempotentRequest,
         planned: PlannedMirror,
-    ) -> Result<views::AddressGiven, ApiError> {
+    ) -> Result<Address, ApiError> {
         let PlannedMirror { wallet, network, address, path, client, account } = planned;
         let account = match account {
             Some(account) => account,
             None => self.native_account(caller, idempotency.clone(), client, network).await?,
         };
-        let response = json!({
-            "wallet": wallet, "address": address, "path": path.to_string(), "account": account,
-        });
-        let derived = AddressDerived { address, path, account: Some(account) };
-        self.respond(caller, idempotency, Command::DeriveAddress { wallet, derived }, response)
-            .await
+        let derived = AddressDerived { address: address.clone(), path, account: Some(account) };
+        self.create(caller, idempotency, Command::DeriveAddress { wallet, derived }, address).await
     }
 
     /// Returns the client's account in the network's native asset: the one with the derived ID, or
@@ -170,5 +166,5 @@ fn plan(
     let path = original.addresses.get(&address).ok_or_else(unknown)?.path;
     let needs_omnibus = sibling.addresses.is_empty() && path != AddressPath::OMNIBUS;
     let omnibus = plan_at(AddressPath::OMNIBUS, None).filter(|_| needs_omnibus);
-    Ok((omnibus, plan_at(path, request.account).ok_or_else(unknown)?))
+    Ok((omnibus, plan_at(path, request.account_id).ok_or_else(unknown)?))
 }

@@ -2,7 +2,7 @@
 //! CSV and text.
 
 use serde::Serialize;
-use strongroom_domain::AccountId;
+use serde_json::Value;
 use strongroom_projections::{ACCOUNTS, POSTINGS, Page, Row, StatementScope};
 use utoipa::ToSchema;
 
@@ -14,7 +14,8 @@ pub struct AccountStatement {
     /// Always `list`: a statement is a list of postings with their balances.
     pub object: String,
     /// The account's id.
-    pub account: String,
+    #[schema(value_type = uuid::Uuid)]
+    pub account_id: String,
     /// The account's asset: a network and a currency on it.
     pub asset: String,
     /// `client`, or `house` if the account holds the institution's own funds, which it owes to no client.
@@ -25,11 +26,20 @@ pub struct AccountStatement {
     pub to: Option<String>,
     /// The balance before the first day.
     pub opening: String,
+    /// The opening balance in whole coins or tokens.
+    #[schema(example = "0.00000000")]
+    pub opening_decimal: Option<String>,
     /// The balance after the last day, also if more pages follow.
     pub closing: String,
+    /// The closing balance in whole coins or tokens.
+    #[schema(example = "0.50000000")]
+    pub closing_decimal: Option<String>,
     /// The changes of the balance, oldest first unless `order` is `desc`.
     #[schema(value_type = Vec<views::Posting>)]
-    pub data: Vec<Row>,
+    pub data: Vec<Value>,
+    /// The same as rows of [`POSTINGS`].
+    #[serde(skip)]
+    pub rows: Vec<Row>,
     /// Whether more postings follow already.
     pub has_more: bool,
     /// The value of `cursor` that continues the list, now or later.
@@ -51,21 +61,22 @@ impl Application {
             ));
         }
         let account = self.row(caller, &ACCOUNTS, scope.account).await?;
-        let mut statement = self.read(move |view| view.statement(scope, page)).await?;
-        let presenter = self.presenter_with(caller, false).await;
-        for line in &mut statement.lines {
-            self.add_fields(&presenter, &POSTINGS, line)?;
-        }
+        let statement = self.read(move |view| view.statement(scope, page)).await?;
+        let asset = self.stop_if_corrupt(account.read("asset"))?;
+        let decimals = self.bus().read(|state| state.tokens().decimals(asset));
         Ok(AccountStatement {
             object: LIST_OBJECT.to_owned(),
-            account: scope.account.to_string(),
+            account_id: scope.account.to_string(),
             asset: account.text("asset").to_owned(),
             kind: account.text("kind").to_owned(),
             from: scope.from.map(String::from),
             to: scope.to.map(String::from),
             opening: statement.opening.to_string(),
+            opening_decimal: decimals.map(|places| statement.opening.with_decimals(places)),
             closing: statement.closing.to_string(),
-            data: statement.lines,
+            closing_decimal: decimals.map(|places| statement.closing.with_decimals(places)),
+            data: self.to_json(&POSTINGS, statement.lines.clone()),
+            rows: statement.lines,
             has_more: statement.next.is_some(),
             next_cursor: ListCursor::after_row(page, statement.last).to_string(),
         })
@@ -76,15 +87,10 @@ impl Application {
     pub async fn posting_receipt(
         &self,
         caller: &Caller,
-        position: u64,
-        number: usize,
+        id: uuid::Uuid,
     ) -> Result<String, ApiError> {
-        let missing =
-            || ApiError::NotFound { what: "posting", id: format!("{number} of entry {position}") };
-        let posting = self.read(move |view| view.posting(position, number)).await?;
-        let posting = posting.ok_or_else(missing)?;
-        let account: AccountId = self.stop_if_corrupt(posting.read("account"))?;
-        Self::require_client(caller, self.client_of(account), missing)?;
-        self.receipt(position, Some(number)).await
+        let posting = self.row(caller, &POSTINGS, id).await?;
+        let number = self.stop_if_corrupt(posting.read("number"))?;
+        self.receipt(posting.position(), Some(number)).await
     }
 }

@@ -2,28 +2,29 @@
 //! transfer, the log records the refusal. What is refused here before, such as a wrong address, leaves no entry.
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
     CommandError, Request,
     transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, Actor, AddressPath, Amount, Command, Date, ErrorCode, Event, Intent, ProposalId,
-    Refusal, State, Stream, Timestamp, TransferId, UserId, decide,
+    AccountId, Actor, AddressPath, Amount, Asset, Command, ErrorCode, Event, Intent, ProposalId,
+    Refusal, State, Stream, TransferId, UserId, decide,
     governance::Role,
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
     reasons::transfer_cancel_requires_initiator,
     transfer::TransferEvent,
     wallet::OutPoint,
 };
-use strongroom_projections::{ATTEMPTS, REFUSALS, Row, TRANSFERS};
+use strongroom_projections::{Row, TRANSFERS};
 use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, Operation, calls,
+    objects,
     operation::{post, post_without_body},
-    orders::{WithdrawalOrder, refusal_in},
+    orders::{WithdrawalOrder, read_amount, refusal_in},
     parse_response, views,
 };
 use crate::{
@@ -35,8 +36,9 @@ use crate::{
 pub(super) fn operations() -> Vec<Operation> {
     let mut operations = vec![
         post("request_transfer", "/api/v1/transactions", Application::request_transfer)
+            .published_as("create_transaction")
             .says(
-                "Requests a transfer.",
+                "Creates a withdrawal or a contract call.",
                 "If the policy forbids it, the response names the rule. If not, users can approve \
                  the transfer. Signers sign it when enough users have done so. If the client has used \
                  the `external_id`, an identical request returns the original, and a different one is \
@@ -53,8 +55,9 @@ pub(super) fn operations() -> Vec<Operation> {
                 application.preview_transfer(&call.caller, call.request).await
             },
         )
+        .published_as("preview_transaction")
         .says(
-            "Says what the policy would decide about a transfer, and what the network would take.",
+            "Previews the policy's decision on a transaction, and its network fee.",
             "This records nothing, so it needs no `Idempotency-Key`. The response can change before \
              the transfer is requested, for example because a limit is used up.",
         )
@@ -62,8 +65,9 @@ pub(super) fn operations() -> Vec<Operation> {
         .without_key()
         .pages(&["/withdrawals/new"]),
         post("sign_transfer", "/api/v1/transactions/{id}/sign", Application::sign_transfer)
+            .published_as("sign_transaction")
             .says(
-                "Releases a transfer for signing, or adds cosigners' signatures to it.",
+                "Releases a transaction for signing, or adds cosigners' signatures to it.",
                 "With `{}`, it releases a transfer that was created with `auto_sign: false`. This may \
                  precede the approval, because signers always wait for the quorum, and repeating it \
                  changes nothing. With `psbt`, it records signatures of a multisig wallet's cosigners.",
@@ -76,10 +80,12 @@ pub(super) fn operations() -> Vec<Operation> {
             "/api/v1/transactions/{id}/cancel",
             Application::cancel_transfer,
         )
+        .published_as("cancel_transaction")
         .says(
-            "Withdraws a transfer that the caller requested.",
+            "Cancels a transaction that the caller created.",
             "This is possible until signers are asked to sign it: also after the approval, while it \
-             waits for its time lock, for funds or for a higher max fee.",
+             waits for its time lock, for funds or for a higher max fee. After that, it takes a \
+             quorum: see `recovery-actions`.",
         )
         .roles(&[Role::Initiator])
         .for_one_client()
@@ -93,10 +99,11 @@ pub(super) fn operations() -> Vec<Operation> {
 fn recovery_operations() -> [Operation; 2] {
     [
         post("speed_up_transfer", "/api/v1/transactions/{id}/speed-up", Application::speed_up)
+            .published_as("speed_up_transaction")
             .says(
-                "Switches an unconfirmed transfer to high priority, and bumps its fee at once.",
+                "Switches an unconfirmed transaction to high priority, and bumps its fee at once.",
                 "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
-                 also opens an approval request for that. The transfer must be `signing`, `signed` or \
+                 also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or \
                  `broadcast`. To speed up a member of a batch, use the batch's ID.",
             )
             .roles(&[Role::Initiator, Role::Officer])
@@ -108,7 +115,7 @@ fn recovery_operations() -> [Operation; 2] {
             Application::propose_recovery_action,
         )
         .says(
-            "Proposes what to do about a transfer that is stuck: pay the network more, or give up.",
+            "Opens an approval request to raise a stuck transaction's max fee, or to cancel it on chain.",
             "",
         )
         .roles(&[Role::Initiator, Role::Officer])
@@ -124,6 +131,11 @@ impl Application {
         let account = self.paying_account(order).await?;
         let network = self.bus().read(|state| state.network_of(request.wallet_id));
         let network = network.unwrap_or_else(|| request.asset.network());
+        // Otherwise the destination would be blamed for being on the wrong network.
+        if !network.holds(request.asset) {
+            let problem = format!("this wallet is on {network}, so it can't pay {}", request.asset);
+            return Err(ApiError::invalid_field("wallet_id", problem));
+        }
         let payable = strongroom_chains::payable(network, &request.destination)
             .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
         if let Some((_, amount)) = payable
@@ -139,8 +151,7 @@ impl Application {
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
         let fee_account = self.bus().read(|state| fee_account(state, request, account));
-        let order_date =
-            request.order_date.unwrap_or_else(|| Date::from_timestamp(self.bus().now()));
+        let order_date = self.order_date(request.order_date)?;
         let transfer = TransferId::for_order(account, &request.external_id, order_date);
         Ok(Intent {
             transfer,
@@ -238,44 +249,38 @@ impl Application {
         let draft = self.intent(order).await?;
         let intent = self.complete_intent(caller, order, draft).await?;
         let max_fee = intent.max_fee;
-        let (command, ..) = self.request_command(caller, order, intent);
+        let command = self.request_command(caller, order, intent);
         let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         let now = self.bus().now();
         Ok((max_fee, estimate, self.bus().read(|state| decide(state, command, now))?))
     }
 
-    /// Returns the command that places an order, with its new proposal's ID and expiry.
-    fn request_command(
-        &self,
-        caller: &Caller,
-        order: &WithdrawalOrder,
-        intent: Intent,
-    ) -> (Command, ProposalId, Timestamp) {
+    /// Returns the command that places an order.
+    fn request_command(&self, caller: &Caller, order: &WithdrawalOrder, intent: Intent) -> Command {
         let expires_at = self.transfer_expiry(&intent, order.request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
         let initiator = caller.user;
-        let command = if order.is_deferred() {
+        if order.is_deferred() {
             Command::RequestDeferredTransfer { intent, proposal, initiator, expires_at }
         } else {
             Command::RequestTransfer { intent, proposal, initiator, expires_at }
-        };
-        (command, proposal, expires_at)
+        }
     }
 
     /// If the policy forbids the transfer, the log records the refusal.
     async fn request_transfer(
         self,
         call: Call<RequestTransaction>,
-    ) -> Result<views::TransactionRequested, ApiError> {
+    ) -> Result<objects::Transaction, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let order = self.withdrawal_order(&caller, request)?;
-        let result = self.place_order(&caller, idempotency, &order).await;
+        let mut result = self.place_order(&caller, idempotency, &order).await;
         if self.lost_race(result.as_ref().err()).await?
             && let Some(original) = self.original_withdrawal(&order).await?
         {
-            return original.into_response();
+            result = original.into_outcome();
         }
-        result
+        self.written(&caller, result?).await
     }
 
     async fn place_order(
@@ -283,23 +288,20 @@ impl Application {
         caller: &Caller,
         idempotency: IdempotentRequest,
         order: &WithdrawalOrder,
-    ) -> Result<views::TransactionRequested, ApiError> {
-        // A repeated request gets its first response, so neither the index nor the node is queried.
+    ) -> Result<TransferId, ApiError> {
+        // A repeated request gets its first outcome, so neither the index nor the node is queried.
         let stored = self.bus().stored_outcome(&idempotency.clone().into_key(caller)).await?;
         let outcome = if let Some(outcome) = stored {
             outcome
         } else if let Some(original) = self.original_withdrawal(order).await? {
-            return original.into_response();
+            return original.into_outcome();
         } else {
             let draft = self.intent(order).await?;
             let intent = self.complete_intent(caller, order, draft).await?;
             let transfer = intent.transfer;
-            let (command, proposal, expires_at) = self.request_command(caller, order, intent);
+            let command = self.request_command(caller, order, intent);
             check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
-            let response = json!({
-                "transaction": transfer, "proposal": proposal, "expires_at": expires_at.to_string(),
-            });
-            self.execute(caller, idempotency, command, response).await?
+            self.execute(caller, idempotency, command, json!(transfer)).await?
         };
         if outcome.has("transfer.refused")
             && let Some(failure) = refusal_in(self.entry_at(outcome.position).await?.events)
@@ -311,7 +313,7 @@ impl Application {
     }
 
     /// Only before the first attempt.
-    async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCanceled, ApiError> {
+    async fn cancel_transfer(self, call: Call) -> Result<objects::Transaction, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, idempotency, .. } = call;
         let row = self.transfer(&caller, id).await?;
@@ -334,50 +336,30 @@ impl Application {
             )
         })?;
         let user = caller.user;
-        let command = if row.text("state") == "awaiting_approval" {
+        let command = if row.text("state") == "pending_approval" {
             Command::CancelProposal { proposal, user }
         } else {
             Command::CancelTransfer { transfer: id, user }
         };
-        let response = json!({ "transaction": id, "proposal": proposal });
-        self.respond(&caller, idempotency, command, response).await
+        self.execute(&caller, idempotency, command, Value::Null).await?;
+        self.written(&caller, id).await
     }
 
     /// Refused if the transfer will never be signed.
-    async fn sign_transfer(self, call: Call<SignTransaction>) -> Result<views::Signing, ApiError> {
+    async fn sign_transfer(
+        self,
+        call: Call<SignTransaction>,
+    ) -> Result<objects::Transaction, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, id).await?;
-        let places = if let Some(psbt) = request.psbt {
-            self.import_psbt(&caller, &idempotency, id, &psbt).await?
+        if let Some(psbt) = request.psbt {
+            self.import_psbt(&caller, &idempotency, id, &psbt).await?;
         } else {
             let command = Command::RequestSigning { transfer: id, user: caller.user };
-            self.execute(&caller, idempotency, command, json!({})).await?;
-            Vec::new()
-        };
-        let row = self.transfer(&caller, id).await?;
-        let state = row.text("state").to_owned();
-        let attempt_and_refusals = self.read(move |view| {
-            let transaction = [id.to_string()];
-            let attempt = view.matching(&ATTEMPTS, "transaction", &transaction)?.pop();
-            Ok((attempt, view.matching(&REFUSALS, "transaction", &transaction)?))
-        });
-        let (attempt, mut refusals) = attempt_and_refusals.await?;
-        let number = attempt.as_ref().map(|row| row.get("attempt").clone());
-        refusals.retain(|refusal| Some(refusal.get("attempt")) == number.as_ref());
-        let presenter = self.presenter_with(&caller, !refusals.is_empty()).await;
-        for refusal in &mut refusals {
-            self.stop_if_corrupt(self.add_fields(&presenter, &REFUSALS, refusal))?;
+            self.execute(&caller, idempotency, command, Value::Null).await?;
         }
-        Ok(views::Signing {
-            state_reason: row.read("state_reason")?,
-            transaction: id.to_string(),
-            state,
-            attempt,
-            refusals,
-            cosigners: self.cosigners(id),
-            places,
-        })
+        self.written(&caller, id).await
     }
 }
 
@@ -484,16 +466,23 @@ struct SpeedUp {
     /// A higher max fee to propose to the transfer's approvers. Default: keep the current one.
     #[schema(value_type = Option<String>, example = "20000")]
     max_fee: Option<Amount>,
+    /// An alternative to `max_fee`, in whole coins.
+    #[schema(example = "0.0002")]
+    max_fee_decimal: Option<String>,
 }
 
 impl Application {
-    async fn speed_up(self, call: Call<SpeedUp>) -> Result<views::TransactionSpedUp, ApiError> {
+    async fn speed_up(self, call: Call<SpeedUp>) -> Result<objects::Transaction, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
-        self.transfer(&caller, transfer).await?;
+        let asset: Asset = self.transfer(&caller, transfer).await?.read("asset")?;
+        let native = asset.network().native_asset();
+        let max_fee = (request.max_fee, request.max_fee_decimal.as_deref());
+        let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
         let command = Command::SpeedUpTransfer { transfer, user: caller.user };
-        let Some(max_fee) = request.max_fee else {
-            return self.respond(&caller, idempotency, command, json!({})).await;
+        let Some(max_fee) = max_fee else {
+            self.execute(&caller, idempotency, command, Value::Null).await?;
+            return self.written(&caller, transfer).await;
         };
         // This takes two entries. The proposal comes first and carries the idempotency key, so that
         // a refused or repeated request bumps no fee.
@@ -504,7 +493,7 @@ impl Application {
             self.bus().read(|state| decide(state, command.clone(), now))?;
         }
         let subject = RaiseMaxFee { transfer, max_fee }.into();
-        let response = self.propose(&caller, idempotency, subject, None).await?;
+        self.propose(&caller, idempotency, subject, None).await?;
         if is_new {
             let request = Request::new(command, Actor::User(caller.user));
             let result = self.bus().execute(request).await;
@@ -513,14 +502,14 @@ impl Application {
                 self.stop_if_corrupt(result)?;
             }
         }
-        Ok(response)
+        self.written(&caller, transfer).await
     }
 
     /// The transfer's own approvers decide.
     async fn propose_recovery_action(
         self,
         call: Call<ProposeRecoveryAction>,
-    ) -> Result<views::ProposalOpened, ApiError> {
+    ) -> Result<objects::Approval, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;
@@ -530,6 +519,7 @@ impl Application {
                 CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
             }
         };
-        self.propose(&caller, idempotency, subject, request.expires_in_s).await
+        let proposal = self.propose(&caller, idempotency, subject, request.expires_in_s).await?;
+        self.written(&caller, proposal).await
     }
 }

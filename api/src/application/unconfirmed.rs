@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use strongroom_commands::mempool::UnconfirmedDeposit;
-use strongroom_domain::{AccountId, deposit::Deposit};
+use strongroom_domain::{AccountId, State, Tokens, deposit::Deposit};
 
 use super::{Application, Call, Operation, operation::get_with_query, views};
 use crate::caller::Caller;
@@ -14,7 +14,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "read_unconfirmed_deposits",
             "/api/v1/unconfirmed-deposits",
             |application, call: Call<ReadUnconfirmedDeposits>| async move {
-                Ok(application.unconfirmed_deposits(&call.caller, call.request.account))
+                Ok(application.unconfirmed_deposits(&call.caller, call.request.account_id))
             },
         )
         .says(
@@ -22,8 +22,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "Never credit them: the payer can replace them, and neither signers nor observers \
              verify them. Covers the 10,000 largest on each network with `mempool_deposits`.",
         )
-        .for_one_client()
-        .list_of::<views::UnconfirmedDeposit>(),
+        .for_one_client(),
     ]
 }
 
@@ -34,7 +33,12 @@ pub(super) fn operations() -> Vec<Operation> {
 struct ReadUnconfirmedDeposits {
     /// Returns only the deposits to this account.
     #[param(value_type = Option<uuid::Uuid>)]
-    account: Option<AccountId>,
+    account_id: Option<AccountId>,
+}
+
+super::paging::list_of! {
+    /// The deposits that are still in a mempool.
+    UnconfirmedDepositList: views::UnconfirmedDeposit
 }
 
 impl Application {
@@ -42,7 +46,7 @@ impl Application {
         &self,
         caller: &Caller,
         account: Option<AccountId>,
-    ) -> Vec<views::UnconfirmedDeposit> {
+    ) -> UnconfirmedDepositList {
         let mut deposits = self.0.parts.nodes.unconfirmed.all();
         deposits.retain(|deposit| account.is_none_or(|account| account == deposit.account));
         deposits.retain(|deposit| self.require_account(caller, deposit.account).is_ok());
@@ -52,19 +56,23 @@ impl Application {
                 matches!(state.deposits.get(&deposit.id), None | Some(Deposit::Reverted(_)))
             });
         });
-        deposits.iter().map(|deposit| view(deposit)).collect()
+        let tokens = self.bus().read(State::tokens);
+        deposits.iter().map(|deposit| view(deposit, &tokens)).collect()
     }
 }
 
-fn view(deposit: &UnconfirmedDeposit) -> views::UnconfirmedDeposit {
+fn view(deposit: &UnconfirmedDeposit, tokens: &Tokens) -> views::UnconfirmedDeposit {
+    let decimals = tokens.decimals(deposit.payment.asset);
     views::UnconfirmedDeposit {
-        deposit: deposit.id.to_string(),
+        id: deposit.id.0,
+        object: "unconfirmed_deposit",
         state: "unconfirmed".to_owned(),
-        wallet: deposit.wallet.to_string(),
-        account: deposit.account.to_string(),
+        wallet_id: deposit.wallet.0,
+        account_id: deposit.account.0,
         address: deposit.payment.to.to_string(),
         asset: deposit.payment.asset.to_string(),
         amount: deposit.payment.amount.to_string(),
+        amount_decimal: decimals.map(|places| deposit.payment.amount.with_decimals(places)),
         locator: deposit.payment.locator.clone(),
     }
 }

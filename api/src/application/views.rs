@@ -9,10 +9,11 @@ use strongroom_domain::{
     governance::{Cosignatures, ServiceAccount, User},
     reason::ReasonRenderer,
 };
-use strongroom_projections::{Balance, Row};
+use strongroom_projections::Balance;
 use strongroom_rpc::Liquidity;
 use strongroom_webhooks::Message;
 use utoipa::ToSchema;
+use uuid::Uuid;
 
 use crate::caller::{Caller, Credential};
 
@@ -89,26 +90,6 @@ macro_rules! responses {
 }
 
 responses! {
-    /// The client with this external ID.
-    ClientCreated {
-        /// The client's id, which is derived from the external ID.
-        client: String,
-        /// The client's ID in the institution's own systems.
-        external_id: String,
-        /// `client`, or `house` for the institution's own funds.
-        kind: String,
-    }
-    /// The new account.
-    AccountOpened {
-        /// The account's id.
-        account: String,
-        /// The client whose account it is.
-        client: String,
-        /// What the account holds: a network and a currency on it.
-        asset: String,
-        /// `client`, or `house` for the institution's own funds.
-        kind: String,
-    }
     /// The label that was given.
     LabelChanged {
         /// What has it: a kind and an id.
@@ -130,87 +111,10 @@ responses! {
         /// Until when users can approve.
         expires_at: String,
     }
-    /// The new wallet.
-    WalletCreated {
-        /// The wallet's id.
-        wallet: String,
-        /// The blockchain on which the wallet is.
-        network: String,
-        /// The key that signs the wallet's transactions.
-        key: String,
-        /// The proposal that a quorum must approve. Empty if the key existed, so that the wallet is active.
-        proposal: Option<String>,
-    }
-    /// The new address.
-    AddressGiven {
-        /// The address to which the client can pay.
-        address: String,
-        /// The wallet to which the address belongs.
-        wallet: String,
-        /// How the address is derived from the key: `branch/number` (BIP 32).
-        path: String,
-        /// How the address is derived, with the key from which it is derived.
-        full_path: Option<String>,
-        /// Whether the 20 deposit addresses before this one are unused. Other wallet software doesn't
-        /// look further (BIP 44), so tell it how many addresses there are.
-        beyond_gap: Option<bool>,
-        /// The account to which deposits at this address belong.
-        account: String,
-        /// On Lightning: the invoice for the amount that was asked for.
-        invoice: Option<String>,
-        /// Until when the invoice can be paid.
-        invoice_expires_at: Option<String>,
-    }
     /// The change of a channel. The wallet's signers sign it without further approval.
     ChannelMoved {
         /// The id of the transfer that carries it out.
         transaction: String,
-    }
-    /// The transfer that users are asked to approve.
-    TransactionRequested {
-        /// The transfer's id.
-        transaction: String,
-        /// The proposal that users must approve.
-        proposal: String,
-        /// Until when users can approve.
-        expires_at: String,
-    }
-    /// The transfer now has high priority.
-    TransactionSpedUp {
-        /// The proposal to raise the max fee, if the request had a `max_fee`.
-        proposal: Option<String>,
-        /// Until when users can approve that proposal.
-        expires_at: Option<String>,
-    }
-    /// The transfer that was withdrawn.
-    TransactionCanceled {
-        /// The transfer's id.
-        transaction: String,
-        /// The proposal that no longer needs votes.
-        proposal: String,
-    }
-    /// The vote that was recorded.
-    VoteRecorded {
-        /// The proposal that was voted on.
-        proposal: String,
-        /// The user who voted.
-        approver: String,
-        /// What the user voted: `approve` or `reject`.
-        vote: String,
-        /// Whether enough users have approved now.
-        quorum_reached: bool,
-        /// Whether too many users have voted to reject, so that the proposal is rejected.
-        rejected: bool,
-    }
-    /// The approved policy that won't come into force.
-    ProposalVetoed {
-        /// The proposal that was vetoed.
-        proposal: String,
-    }
-    /// The proposal that was withdrawn.
-    ProposalCanceled {
-        /// The proposal that was withdrawn.
-        proposal: String,
     }
     /// The tighter policy that is in force now.
     PolicyTightened {
@@ -235,13 +139,6 @@ responses! {
         suspension: String,
         /// The suspended user or service account.
         user: String,
-    }
-    /// The proposal that users must approve.
-    ProposalOpened {
-        /// The proposal's id.
-        proposal: String,
-        /// Until when users can approve.
-        expires_at: String,
     }
     /// The change of a key's participants that users are asked to approve.
     KeyChangeRequested {
@@ -404,20 +301,26 @@ views! {
     /// A payment to a deposit address that is still in the mempool, and may never confirm.
     UnconfirmedDeposit {
         /// The ID that the deposit will have if this transaction confirms.
-        deposit: String,
+        id: Uuid,
+        /// Always `unconfirmed_deposit`.
+        #[schema(example = "unconfirmed_deposit")]
+        object: &'static str,
         /// Always `unconfirmed`.
         #[schema(example = "unconfirmed")]
         state: String,
         /// The receiving wallet.
-        wallet: String,
+        wallet_id: Uuid,
         /// The account that owns the address.
-        account: String,
+        account_id: Uuid,
         /// The receiving address.
         address: String,
         /// The asset being paid.
         asset: String,
         /// The amount in base units.
         amount: String,
+        /// The amount in whole coins.
+        #[schema(example = "0.50000000")]
+        amount_decimal: Option<String>,
         /// The output, as `txid:vout`.
         locator: String,
     }
@@ -467,8 +370,88 @@ views! {
         /// with its stream, its type and its fields.
         payload: String,
     }
+    /// The text that an approver signs to cast one vote.
+    ApprovalMessage {
+        /// Always `approval_message`.
+        #[schema(example = "approval_message")]
+        object: &'static str,
+        /// The approval request.
+        approval_id: Uuid,
+        /// The only approver for whom the text is valid.
+        approver_id: Uuid,
+        /// The vote that the text casts: `approve` or `reject`.
+        #[schema(value_type = String)]
+        vote: strongroom_domain::approval_message::Vote,
+        /// The text, whose UTF-8 bytes are signed. Null once the request is no longer pending.
+        #[schema(example = "Strongroom asks you to approve a transfer.\n…")]
+        message: Option<String>,
+    }
+    /// Something that only a human can resolve.
+    Alert {
+        /// The background job that can't continue.
+        job: String,
+        /// What waits: a transfer, a key, a network, or a service that several items wait for.
+        subject: String,
+        /// The labels of the signers that the subject names, if they have any.
+        label: Option<String>,
+        /// What is wrong. Its message omits the next step, which is in `action`.
+        reason: Reason,
+        /// Since when something has been wrong.
+        since: String,
+        /// What a human should do.
+        action: String,
+        /// The role of the users who can do it.
+        role: String,
+        /// How many items wait.
+        items: u64,
+    }
+    /// An address to which the server posts what happens.
+    Webhook {
+        /// The webhook's id in the configuration.
+        webhook: String,
+        /// The scheme, host and port to which messages are sent.
+        origin: String,
+        /// The kinds of events that the receiver wants. Empty: all.
+        events: Vec<String>,
+        /// The position of the last log entry for which messages were created.
+        position: u64,
+        /// How many messages wait to be sent.
+        waiting: u64,
+        /// How many messages the server gave up after many attempts.
+        given_up: u64,
+    }
+    /// A message to a webhook.
+    WebhookMessage from Message as row {
+        /// The message's id. The header `webhook-id` contains it, each time that the message is sent.
+        message: String = row.id,
+        /// What happened.
+        kind: String = row.kind,
+        /// The position of the log entry about which the message is. 0: it isn't about an entry.
+        position: u64 = row.position,
+        /// Messages with the same lane are sent in their order.
+        lane: String = row.lane,
+        /// Whether the message was delivered: `waiting`, `delivered` or `given_up`.
+        state: String = row.delivery.name().to_owned(),
+        /// How often the server tried to send the message.
+        attempts: u32 = row.attempts,
+        /// The result of the last attempt: an HTTP status, or what went wrong.
+        last_result: Option<String> = row.last,
+        /// The message as it is sent.
+        body: String = row.body,
+    }
+    /// Some messages to a webhook.
+    WebhookMessagePage {
+        /// Always `list`.
+        object: String,
+        /// The messages, oldest first.
+        data: Vec<WebhookMessage>,
+        /// Whether more messages follow already.
+        has_more: bool,
+        /// The value of `cursor` that continues the list, now or later.
+        next_cursor: String,
+    }
     /// Some entries of the log.
-    EventPage {
+    LogEntryPage {
         /// The entries, oldest first.
         items: Vec<LogEntry>,
         /// If there are more entries already: the value of `after` that returns them.
@@ -652,13 +635,7 @@ views! {
 
 // These stand for rows of projections, which `rest/projections/document.rs` describes by their columns.
 #[derive(ToSchema)]
-pub struct Proposal;
-#[derive(ToSchema)]
-pub struct Attempt;
-#[derive(ToSchema)]
 pub struct Posting;
-#[derive(ToSchema)]
-pub struct Refusal;
 
 // These stand for types of `domain`, which `rest/domain_schemas.json` describes.
 #[derive(ToSchema)]
@@ -696,25 +673,6 @@ views! {
         #[schema(value_type = String, example = "4620")]
         max_fee: Amount,
     }
-    /// How far signing is.
-    Signing {
-        /// What the transfer waits for, if a user may want to know.
-        state_reason: Option<Reason>,
-        /// The transfer's id.
-        transaction: String,
-        /// How far the transfer is.
-        state: String,
-        /// The newest attempt to pay, if there is one.
-        #[schema(value_type = Option<Attempt>)]
-        attempt: Option<Row>,
-        /// Refusals of signers to sign the newest attempt.
-        #[schema(value_type = Vec<Refusal>)]
-        refusals: Vec<Row>,
-        /// If several users or machines sign for the wallet: who can sign, and who has.
-        cosigners: Vec<Cosigning>,
-        /// Whose signatures the request's `psbt` added: places in the wallet's descriptor, starting at 1.
-        places: Vec<u32>,
-    }
     /// A party that can sign for a multisig wallet.
     Cosigning {
         /// The cosigner's place in the wallet's descriptor, starting at 1.
@@ -738,19 +696,6 @@ views! {
         psbt: String,
         /// Who can sign, and who has.
         cosigners: Vec<Cosigning>,
-    }
-    /// A proposal, with the text that a user signs to vote on it.
-    Approval {
-        /// The proposal.
-        #[schema(value_type = Proposal)]
-        proposal: Row,
-        /// The user who would sign the text.
-        approver: String,
-        /// The vote that the text gives: `approve` or `reject`.
-        #[schema(value_type = String)]
-        vote: strongroom_domain::approval_message::Vote,
-        /// The text to sign, byte by byte. Empty if voting has closed.
-        approval_message: Option<String>,
     }
     /// The text that approves several proposals with one signature.
     BulkApprovalMessage {
@@ -879,25 +824,6 @@ views! {
         #[schema(value_type = Vec<uuid::Uuid>)]
         officer_removals: Vec<String>,
     }
-    /// Something that only a human can resolve.
-    Alert {
-        /// The background job that can't continue.
-        job: String,
-        /// What waits: a transfer, a key, a network, or a service that several items wait for.
-        subject: String,
-        /// The labels of the signers that the subject names, if they have any.
-        label: Option<String>,
-        /// What is wrong. Its message omits the next step, which is in `action`.
-        reason: Reason,
-        /// Since when something has been wrong.
-        since: String,
-        /// What a human should do.
-        action: String,
-        /// The role of the users who can do it.
-        role: String,
-        /// How many items wait.
-        items: u64,
-    }
     /// Something that stops withdrawals now.
     Interruption {
         /// What it stops: every transfer, or those of a wallet, a client or a destination.
@@ -929,50 +855,5 @@ views! {
         status: u16,
         /// How many there were.
         count: u64,
-    }
-    /// An address to which the server posts what happens.
-    Webhook {
-        /// The webhook's id in the configuration.
-        webhook: String,
-        /// The scheme, host and port to which messages are sent.
-        origin: String,
-        /// The kinds of events that the receiver wants. Empty: all.
-        events: Vec<String>,
-        /// The position of the last log entry for which messages were created.
-        position: u64,
-        /// How many messages wait to be sent.
-        waiting: u64,
-        /// How many messages the server gave up after many attempts.
-        given_up: u64,
-    }
-    /// A message to a webhook.
-    WebhookMessage from Message as row {
-        /// The message's id. The header `webhook-id` contains it, each time that the message is sent.
-        message: String = row.id,
-        /// What happened.
-        kind: String = row.kind,
-        /// The position of the log entry about which the message is. 0: it isn't about an entry.
-        position: u64 = row.position,
-        /// Messages with the same lane are sent in their order.
-        lane: String = row.lane,
-        /// Whether the message was delivered: `waiting`, `delivered` or `given_up`.
-        state: String = row.delivery.name().to_owned(),
-        /// How often the server tried to send the message.
-        attempts: u32 = row.attempts,
-        /// The result of the last attempt: an HTTP status, or what went wrong.
-        last_result: Option<String> = row.last,
-        /// The message as it is sent.
-        body: String = row.body,
-    }
-    /// Some messages to a webhook.
-    WebhookMessagePage {
-        /// Always `list`.
-        object: String,
-        /// The messages, oldest first.
-        data: Vec<WebhookMessage>,
-        /// Whether more messages follow already.
-        has_more: bool,
-        /// The value of `cursor` that continues the list, now or later.
-        next_cursor: String,
     }
 }

@@ -1,13 +1,13 @@
 //! Accounts of clients, wallets, their labels, and the addresses at which clients deposit. A wallet on Lightning belongs
 //! to a node of the institution: here it also makes invoices, and opens and closes channels.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_chains::{hd::describe_path, key_address};
+use strongroom_chains::key_address;
 use strongroom_domain::{
-    AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Priority, ProposalId,
-    Refusal, SignerId, Timestamp, TransferId, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, ClientId, Command, ErrorCode, Intent,
+    InternalTransferLimits, KeyId, Network, Priority, ProposalId, Refusal, SignerId, State,
+    Timestamp, TransferId, WalletId,
     account::{AccountKind, NameRequested},
     check_label, default_participants,
     governance::Role,
@@ -19,7 +19,7 @@ use strongroom_domain::{
     transfer::{InternalRequested, InternalTransfer},
     wallet::{AddressDerived, PlannedWallet, Tier},
 };
-use strongroom_projections::{ADDRESSES, Filter, Page};
+use strongroom_projections::{ADDRESS, ADDRESSES, Filter, Page, Row, WALLETS};
 use strongroom_rpc::Liquidity;
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -27,6 +27,7 @@ use uuid::Uuid;
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     freezes::StatedReason,
+    objects,
     operation::{get, post},
     views,
 };
@@ -36,6 +37,7 @@ use crate::reasons;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         post("open_account", "/api/v1/accounts", Application::open_account)
+            .published_as("create_account")
             .says(
                 "Opens a client account or a house account.",
                 "A client account is what the institution owes a client in one asset. A house \
@@ -56,7 +58,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("create_wallet", "/api/v1/wallets", Application::create_wallet)
             .says(
                 "Creates a wallet.",
-                "A wallet is one key on one blockchain, with all of its addresses. Without `key`, \
+                "A wallet is one key on one blockchain, with all of its addresses. Without `key_id`, \
                  this opens one approval request for a new MPC key and the wallet, which becomes \
                  `active` by itself once signers have generated the key.",
             )
@@ -64,6 +66,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .step_up()
             .status(201),
         post("derive_address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
+            .published_as("create_address")
             .says(
                 "Creates an address at which a client can deposit.",
                 "Send `client_id` or `account_id`. With `client_id`, the client's account in the \
@@ -73,6 +76,10 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator])
             .for_one_client()
             .status(201),
+        get("read_wallet_balances", "/api/v1/wallets/{id}/balances", |application, call| async move {
+            application.wallet_balances(&call.caller, call.id()?).await
+        })
+        .says("Lists what a wallet holds of each asset, according to the ledger.", ""),
         post("move_channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
             .says(
                 "Opens or closes a payment channel of the wallet's own node.",
@@ -90,7 +97,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Gives a wallet, a signer, a client or an account a label.",
                 "If a wallet or a signer has one already, a quorum must approve another: use \
-                 `POST /api/v1/proposals`. The policy contains the labels of destinations.",
+                 `POST /api/v1/approvals`. The policy contains the labels of destinations.",
             )
             .roles(&[Role::Initiator]),
     ]
@@ -102,7 +109,7 @@ pub(super) fn operations() -> Vec<Operation> {
 struct OpenAccount {
     /// The client whose account it is, who must exist. Leave it out for a new client.
     #[schema(value_type = Option<Uuid>)]
-    client: Option<ClientId>,
+    client_id: Option<ClientId>,
     /// What the account holds: a network and a currency on it.
     #[schema(value_type = String, example = "litecoin-regtest/ltc")]
     asset: Asset,
@@ -120,16 +127,16 @@ struct OpenAccount {
 }
 
 impl Application {
-    async fn open_account(self, call: Call<OpenAccount>) -> Result<views::AccountOpened, ApiError> {
+    async fn open_account(self, call: Call<OpenAccount>) -> Result<objects::Account, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         // A caller that is limited to some clients can't add another one.
-        Self::require_client(&caller, request.client, || {
+        Self::require_client(&caller, request.client_id, || {
             Refusal::new(ErrorCode::RoleMissing, reasons::credential_limited_to_clients()).into()
         })?;
-        if let Some(client) = request.client {
+        if let Some(client) = request.client_id {
             self.require_known_client(&caller, client)?;
         }
-        let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
+        let client = request.client_id.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
         // Only further accounts in a native asset have random IDs. Auto-approvers know the derived one.
         let derived = AccountId::derive(client, asset);
@@ -137,16 +144,14 @@ impl Application {
         let account = if is_further { AccountId(Uuid::now_v7()) } else { derived };
         let kind = request.kind.unwrap_or(AccountKind::Client);
         let command = Command::OpenAccount { account, client, asset, kind, user: caller.user };
-        let response =
-            json!({ "account": account, "client": client, "asset": asset, "kind": kind });
-        let opened: views::AccountOpened =
-            self.respond(&caller, idempotency.clone(), command, response).await?;
+        let (account, client) =
+            self.create(&caller, idempotency.clone(), command, (account, client)).await?;
         // If the server stops before it has given the labels, the same request gives them when it is repeated.
-        self.label_new(&caller, idempotency.clone(), "account", &opened.account, request.label)
+        self.label_new(&caller, idempotency.clone(), LabelTarget::Account(account), request.label)
             .await?;
-        self.label_new(&caller, idempotency, "client", &opened.client, request.client_label)
+        self.label_new(&caller, idempotency, LabelTarget::Client(client), request.client_label)
             .await?;
-        Ok(opened)
+        self.written(&caller, account).await
     }
 
     /// The institution responds by the channel that it has agreed on with its supervisor.
@@ -162,6 +167,50 @@ impl Application {
     }
 }
 
+/// What a wallet holds of one asset.
+#[derive(Serialize, ToSchema)]
+struct WalletBalance {
+    /// Always `wallet_balance`.
+    #[schema(example = "wallet_balance")]
+    object: &'static str,
+    /// The wallet.
+    wallet_id: Uuid,
+    /// The asset.
+    #[schema(value_type = String)]
+    asset: Asset,
+    /// The amount in base units.
+    #[schema(value_type = String)]
+    amount: Amount,
+    /// The amount in whole coins or tokens.
+    #[schema(example = "0.50000000")]
+    amount_decimal: Option<String>,
+}
+
+super::paging::list_of! {
+    /// A wallet's balances.
+    WalletBalanceList: WalletBalance
+}
+
+impl Application {
+    async fn wallet_balances(
+        &self,
+        caller: &Caller,
+        wallet: WalletId,
+    ) -> Result<WalletBalanceList, ApiError> {
+        let holdings = self.row(caller, &WALLETS, wallet).await?.rows("holdings");
+        let tokens = self.bus().read(State::tokens);
+        let balance = |holding: &Row| {
+            let asset = holding.read("asset")?;
+            let custody = Row::from_json(holding.get("custody"));
+            let amount = custody.read::<Amount>("debits")?.saturating_sub(custody.read("credits")?);
+            let amount_decimal = tokens.decimals(asset).map(|places| amount.with_decimals(places));
+            let wallet_id = wallet.0;
+            Ok(WalletBalance { object: "wallet_balance", wallet_id, asset, amount, amount_decimal })
+        };
+        holdings.iter().map(balance).collect()
+    }
+}
+
 /// The wallet to create.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -171,7 +220,7 @@ struct CreateWallet {
     network: Network,
     /// An existing key that has no wallet. The wallet is then active at once. Default: a new MPC key.
     #[schema(value_type = Option<Uuid>)]
-    key: Option<KeyId>,
+    key_id: Option<KeyId>,
     /// The signers that hold a new key. Default: the connected signers, except any that must be left out so that the
     /// key tolerates an unavailable witness.
     #[schema(value_type = Option<Vec<Uuid>>)]
@@ -180,7 +229,7 @@ struct CreateWallet {
     threshold: Option<u16>,
     /// How the key is kept: `hot` (the default), `warm` or `cold`. Refused if the log shows that the key's participants
     /// are warmer.
-    #[schema(value_type = Option<String>)]
+    #[schema(value_type = Option<String>, example = "hot")]
     tier: Option<Tier>,
     /// What users call the wallet, in 1 to 200 characters. Later only a quorum can change it.
     #[schema(value_type = Option<String>)]
@@ -211,22 +260,19 @@ enum AddressOwner {
 }
 
 impl Application {
-    async fn create_wallet(
-        self,
-        call: Call<CreateWallet>,
-    ) -> Result<views::WalletCreated, ApiError> {
+    async fn create_wallet(self, call: Call<CreateWallet>) -> Result<objects::Wallet, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
-        let CreateWallet { network, key, participants, threshold, tier, label } = request;
+        let CreateWallet { network, key_id, participants, threshold, tier, label } = request;
         let tier = tier.unwrap_or(Tier::Hot);
-        let Some(key) = key else {
+        let Some(key) = key_id else {
             let planned = PlannedWallet { network, tier, label };
-            return self
-                .request_wallet(&caller, idempotency, planned, participants, threshold)
-                .await;
+            let wallet =
+                self.request_wallet(&caller, idempotency, planned, participants, threshold).await?;
+            return self.written(&caller, wallet).await;
         };
         if participants.is_some() || threshold.is_some() {
             let field = if participants.is_some() { "participants" } else { "threshold" };
-            let problem = "this field describes a new key, so omit either it or `key`";
+            let problem = "this field describes a new key, so omit either it or `key_id`";
             return Err(ApiError::invalid_field(field, problem));
         }
         let wallet = WalletId(Uuid::now_v7());
@@ -238,11 +284,9 @@ impl Application {
             self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
         let command = Command::CreateWallet { wallet, network, key, tier, user: caller.user };
-        let response = json!({ "wallet": wallet, "network": network, "key": key });
-        let created: views::WalletCreated =
-            self.respond(&caller, idempotency.clone(), command, response).await?;
-        self.label_new(&caller, idempotency, "wallet", &created.wallet, label).await?;
-        Ok(created)
+        let wallet = self.create(&caller, idempotency.clone(), command, wallet).await?;
+        self.label_new(&caller, idempotency, LabelTarget::Wallet(wallet), label).await?;
+        self.written(&caller, wallet).await
     }
 
     /// Opens one proposal for a new MPC key and its wallet.
@@ -253,11 +297,11 @@ impl Application {
         wallet: PlannedWallet,
         participants: Option<Vec<SignerId>>,
         threshold: Option<u16>,
-    ) -> Result<views::WalletCreated, ApiError> {
+    ) -> Result<WalletId, ApiError> {
         let network = wallet.network;
         if network.has_own_node() {
             let problem = format!("required on {network}. Create it with `POST /api/v1/keys`");
-            return Err(ApiError::invalid_field("key", problem));
+            return Err(ApiError::invalid_field("key_id", problem));
         }
         let participants =
             participants.map_or_else(|| self.bus().read(default_participants), Ok)?;
@@ -269,19 +313,13 @@ impl Application {
         let expires_at = self.expiry(None);
         let initiator = caller.user;
         let command = Command::RequestWallet { proposal, plan, wallet, initiator, expires_at };
-        let response = json!({
-            "wallet": WalletId::planned(key), "network": network, "key": key, "proposal": proposal,
-        });
-        self.respond(caller, idempotency, command, response).await
+        self.create(caller, idempotency, command, WalletId::planned(key)).await
     }
 
     /// Each request gets a new address, with two exceptions. On Lightning, a client's account keeps its address, and
     /// gets a new invoice. And where a network keeps a balance for each address, as Ethereum does, a wallet whose key
     /// isn't in shares has a single address, which belongs to one client's account.
-    async fn derive_address(
-        self,
-        call: Call<DeriveAddress>,
-    ) -> Result<views::AddressGiven, ApiError> {
+    async fn derive_address(self, call: Call<DeriveAddress>) -> Result<objects::Address, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let owner = match (request.client_id, request.account_id) {
@@ -306,11 +344,32 @@ impl Application {
                            on-chain address";
             return Err(ApiError::invalid_field("amount", problem));
         }
-        let given = self.give_address(&caller, idempotency, wallet, owner, has_node).await?;
-        match network.zip(amount) {
-            Some((network, amount)) => self.invoice(wallet, network, amount, given).await,
-            None => Ok(given),
+        // Now, because this request can take several commands, and holds a lock meanwhile.
+        self.require_current_projections().await?;
+        let address = self.give_address(&caller, idempotency, wallet, owner, has_node).await?;
+        let mut row = self.written_address(&caller, wallet, &address).await?;
+        if let Some((network, amount)) = network.zip(amount) {
+            self.add_invoice(wallet, network, amount, &address, &mut row).await?;
         }
+        Ok(objects::Address(self.row_to_json(&ADDRESSES, row)))
+    }
+
+    /// Reads the address that the caller's request has just derived.
+    pub(super) async fn written_address(
+        &self,
+        caller: &Caller,
+        wallet: WalletId,
+        address: &Address,
+    ) -> Result<Row, ApiError> {
+        // The table's key has the path. With the address, SQLite could scan all of the wallet's.
+        let path = self.bus().read(|state| {
+            Some(state.wallets.get(&wallet)?.active().ok()?.addresses.get(address)?.path)
+        });
+        let path =
+            path.ok_or_else(|| ApiError::NotFound { what: "address", id: address.to_string() })?;
+        let mut filter = Filter::equals("wallet", wallet);
+        filter.cells.extend([("branch", json!(path.branch)), ("number", path.index.into())]);
+        self.written_row(caller, &ADDRESS, &filter, address.as_str()).await
     }
 
     async fn give_address(
@@ -320,7 +379,7 @@ impl Application {
         wallet: WalletId,
         owner: AddressOwner,
         has_node: bool,
-    ) -> Result<views::AddressGiven, ApiError> {
+    ) -> Result<Address, ApiError> {
         let _turn = self.0.deriving.lock().await;
         let account = match owner {
             AddressOwner::Account(account) => account,
@@ -330,7 +389,7 @@ impl Application {
         };
         // One address is enough at our own node, because it can have many invoices.
         let existing_path = if has_node { self.path_of(wallet, account).await? } else { None };
-        let (address, path, full_path) = self.next_address(wallet, existing_path)?;
+        let (address, path) = self.next_address(wallet, existing_path)?;
         // Its owner may call contracts, and is credited with every payment to it.
         if path == AddressPath::OMNIBUS
             && caller.clients.is_some()
@@ -340,14 +399,8 @@ impl Application {
             return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
         let account = Some(account);
-        let beyond_gap = self.is_beyond_gap(wallet).await?;
-        let response = json!({
-            "wallet": wallet, "address": address, "path": path.to_string(), "account": account,
-            "full_path": full_path, "beyond_gap": beyond_gap,
-        });
-        let derived = AddressDerived { address, path, account };
-        let command = Command::DeriveAddress { wallet, derived };
-        self.respond(caller, idempotency, command, response).await
+        let derived = AddressDerived { address: address.clone(), path, account };
+        self.create(caller, idempotency, Command::DeriveAddress { wallet, derived }, address).await
     }
 
     fn is_assigned(&self, wallet: WalletId, path: AddressPath) -> bool {
@@ -368,7 +421,7 @@ impl Application {
         client: ClientId,
     ) -> Result<AccountId, ApiError> {
         // Refuses an unusable wallet before anything is opened.
-        let (address, path, _) = self.next_address(wallet, None)?;
+        let (address, path) = self.next_address(wallet, None)?;
         let (network, is_single, kind) = self.bus().read(|state| {
             let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
             let active_wallet = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
@@ -420,13 +473,14 @@ impl Application {
     }
 
     /// Has the wallet's own node make an invoice for the address. The log has the address already.
-    async fn invoice(
+    async fn add_invoice(
         &self,
         wallet: WalletId,
         network: Network,
         amount: Amount,
-        given: views::AddressGiven,
-    ) -> Result<views::AddressGiven, ApiError> {
+        to: &Address,
+        row: &mut Row,
+    ) -> Result<(), ApiError> {
         let room = self.bus().read(|state| node_headroom(state, wallet))?;
         if amount > room {
             let asset = network.native_asset();
@@ -441,14 +495,13 @@ impl Application {
         let node = self.0.parts.nodes.node(network);
         let node = node
             .ok_or_else(|| ApiError::Unavailable(format!("no node of {network} is configured")))?;
-        let to = self.stop_if_corrupt(given.address.parse().map_err(|error: AddressError| {
-            ApiError::Corrupt(format!("the log has no address there: {error}"))
-        }))?;
-        let invoice = node.request_payment(&to, amount).await;
+        let invoice = node.request_payment(to, amount).await;
         let invoice = invoice.map_err(|error| ApiError::Unavailable(error.to_string()))?;
-        let expires_at = invoice.as_ref().map(|invoice| invoice.expires_at.to_string());
-        let invoice = invoice.map(|invoice| invoice.text);
-        Ok(views::AddressGiven { invoice, invoice_expires_at: expires_at, ..given })
+        if let Some(invoice) = invoice {
+            row.set("invoice", invoice.text);
+            row.set("invoice_expires_at", invoice.expires_at.to_string());
+        }
+        Ok(())
     }
 
     /// The path of the account's address at a wallet. `None`: it has no address there.
@@ -469,23 +522,12 @@ impl Application {
         }))
     }
 
-    /// Whether the wallet's last 20 deposit addresses are unused, so that other wallet software wouldn't
-    /// find the next one (BIP 44).
-    async fn is_beyond_gap(&self, wallet: WalletId) -> Result<bool, ApiError> {
-        let mut filter = Filter::equals("wallet", wallet);
-        filter.cells.push(("branch", "deposit".into()));
-        let last = self.read(move |view| view.page(&ADDRESSES, &filter, Page::newest(GAP_LIMIT)));
-        let (last, _) = last.await?;
-        let is_long = u32::try_from(last.len()).is_ok_and(|count| count >= GAP_LIMIT);
-        Ok(is_long && last.iter().all(|address| address.get("used") == false))
-    }
-
     /// Returns the wallet's address at `existing_path`, or its next one.
     fn next_address(
         &self,
         wallet: WalletId,
         existing_path: Option<AddressPath>,
-    ) -> Result<(Address, AddressPath, String), ApiError> {
+    ) -> Result<(Address, AddressPath), ApiError> {
         let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
         let (network, path, id, key) = self.bus().read(|state| {
             if state.planned_wallets.keys().any(|key| WalletId::planned(*key) == wallet) {
@@ -503,7 +545,7 @@ impl Application {
         let address = key_address(&key, network, path).map_err(|error| {
             ApiError::Corrupt(format!("the public key of {id} in the log is unusable: {error}"))
         })?;
-        Ok((address, path, describe_path(id, key.plan.protocol, network, path)))
+        Ok((address, path))
     }
 }
 
@@ -602,28 +644,27 @@ impl Application {
     /// on it.
     async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, ApiError> {
         let ChangeLabel { labeled, label } = call.request;
+        // The log accepts a label for any client ID, which would list a mistyped one as a client.
+        if let LabelTarget::Client(client) = labeled {
+            self.require_known_client(&call.caller, client)?;
+        }
         let response = json!({ "labeled": labeled, "label": label });
         let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
         self.respond(&call.caller, call.idempotency, command, response).await
     }
 
-    /// Labels what the same request has created. `kind` and `id` must be from the stored response, because a repeated
-    /// request creates nothing, and so has no new id.
+    /// Labels what the same request has created. `labeled` must be from the stored outcome, because a repeated request
+    /// creates nothing, and so has no new ID.
     pub(super) async fn label_new(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
-        kind: &str,
-        id: &str,
+        labeled: LabelTarget,
         label: Option<Label>,
     ) -> Result<(), ApiError> {
         let Some(label) = label else { return Ok(()) };
-        let labeled = format!("{kind}-{id}")
-            .parse::<LabelTarget>()
-            .map_err(|error| ApiError::Corrupt(format!("a stored response: {error}")));
-        let labeled = self.stop_if_corrupt(labeled)?;
         let command = Command::ChangeLabel { labeled, label, user: caller.user };
-        let idempotency = idempotency.part(&format!("{kind}-label"));
+        let idempotency = idempotency.part(&format!("label-{labeled}"));
         self.execute(caller, idempotency, command, Value::Null).await?;
         Ok(())
     }

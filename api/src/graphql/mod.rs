@@ -45,8 +45,16 @@ pub struct Graph {
 }
 
 /// The fields of a problem document that a GraphQL error has in its `extensions`.
-const EXTENSIONS: [&str; 8] =
-    ["type", "status", "code", "reason_code", "params", "request_id", "transaction", "proposal"];
+const EXTENSIONS: [&str; 8] = [
+    "type",
+    "status",
+    "code",
+    "reason_code",
+    "params",
+    "request_id",
+    "transaction_id",
+    "book_transfer_id",
+];
 
 /// The most connections that have sent no token yet.
 const STRANGERS: usize = 256;

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use async_graphql::{
     Value as GraphqlValue,
-    dynamic::{Enum, FieldValue, TypeRef},
+    dynamic::{Enum, FieldValue, TypeRef, Union},
 };
 use serde_json::{Map, Value};
 
@@ -65,12 +65,19 @@ fn is_enum_value(value: &str) -> bool {
         && !["true", "false", "null"].contains(&value)
 }
 
+/// Returns the union for a choice between API objects, or `None` for any other schema.
+pub(super) fn union(name: &str, schema: &Value) -> Option<Union> {
+    let objects = fields(schema.get("discriminator")?, "mapping");
+    let union = Union::new(name).description(text(schema, "description"));
+    Some(objects.fold(union, |union, (object, _)| union.possible_type(pascal_case(object))))
+}
+
 /// The type of a response or a property, which can be null.
 pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
     if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
         let target = &document["components"]["schemas"][name];
-        let has_fields = target.get("properties").is_some();
-        return if has_fields { TypeRef::named(name) } else { output(document, target) };
+        let is_named = target.get("properties").is_some() || target.get("discriminator").is_some();
+        return if is_named { TypeRef::named(name) } else { output(document, target) };
     }
     let variants: Vec<_> =
         items(schema, "oneOf").filter(|variant| !has_type(variant, "null")).collect();
@@ -125,7 +132,10 @@ pub(super) fn value(kind: &TypeRef, json: Value) -> Option<FieldValue<'static>> 
         }
         // Its fields read what they need of it.
         (TypeRef::Named(name), json @ Value::Object(_)) if name != JSON => {
-            Some(FieldValue::owned_any(json))
+            let is_union =
+                rest::document()["components"]["schemas"][name.as_ref()]["oneOf"].is_array();
+            let member = is_union.then(|| pascal_case(text(&json, "object")));
+            Some(member.into_iter().fold(FieldValue::owned_any(json), FieldValue::with_type))
         }
         (_, json) => GraphqlValue::from_json(json).ok().map(FieldValue::value),
     }

@@ -2,7 +2,7 @@
 //! same caller, so it does what REST does, after the same checks.
 //!
 //! Objects have such fields, too, so that a query can follow an id. An account has the field `transactions`, for
-//! example. The operation's parameter `account` is then no argument, but *inherited*: its value comes from the object.
+//! example. The operation's parameter `account_id` is then no argument, but *inherited*: its value comes from the object.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
 
@@ -24,7 +24,10 @@ use super::{
     openapi::{self, camel_case, fields, items, not_null_if, text},
     problem,
 };
-use crate::{caller::Caller, rest::encoded};
+use crate::{
+    caller::Caller,
+    rest::{Audience, encoded},
+};
 
 /// A documented operation.
 pub(super) struct Operation {
@@ -43,6 +46,8 @@ struct Parameter {
     place: ParameterLocation,
     kind: TypeRef,
     description: String,
+    /// Whether its value is a UUID, so that it can be inherited.
+    is_id: bool,
 }
 
 /// Where a request contains a parameter.
@@ -64,12 +69,12 @@ pub(super) struct Inherited {
     property: String,
 }
 
-/// All operations that GraphQL offers: those that need no cookie, and return JSON or text.
+/// All operations that GraphQL offers: those that aren't internal, and return JSON or text.
 pub(super) fn operations(document: &Value) -> Vec<Arc<Operation>> {
     let mut operations = Vec::new();
     for (path, methods) in fields(document, "paths") {
         for (method, operation) in methods.as_object().into_iter().flatten() {
-            if operation["tags"][0] != "sign-in" {
+            if Audience::for_route(method, path) != Audience::Internal {
                 operations.extend(Operation::read(document, path, method, operation));
             }
         }
@@ -94,9 +99,10 @@ impl Operation {
             };
             let is_required = parameter["required"] == true;
             let kind = not_null_if(is_required, openapi::input(document, &parameter["schema"]));
+            let is_id = parameter["schema"]["format"] == "uuid";
             let name = text(parameter, "name").to_owned();
             let description = text(parameter, "description").to_owned();
-            parameters.push(Parameter { name, place, kind, description });
+            parameters.push(Parameter { name, place, kind, description, is_id });
         }
         let body = operation.pointer("/requestBody/content/application~1json/schema");
         parameters.extend(body.into_iter().flat_map(|schema| body_parameters(document, schema)));
@@ -121,12 +127,16 @@ impl Operation {
     pub(super) fn inherited(&self, object: &str, property: &str) -> Option<Inherited> {
         let mut in_path =
             self.parameters.iter().filter(|parameter| parameter.place == ParameterLocation::Path);
+        // An object links by `id` and `<name>_id`, and an admin row by the bare name.
+        let target = if property == "id" { object } else { property.trim_end_matches("_id") };
+        let names = |name: &str| camel_case(name.trim_end_matches("_id")) == camel_case(target);
+        let is_own_id = camel_case(target) == camel_case(object);
         let parameter = match (in_path.next(), in_path.next()) {
-            (Some(id), None) if id.name == property => id,
-            (Some(id), None) if id.name == "id" && self.name == camel_case(property) => id,
-            (None, _) if camel_case(object) == camel_case(property) => {
-                self.parameters.iter().find(|parameter| parameter.name == property)?
-            }
+            (Some(id), None) if !is_own_id && names(&self.name) => id,
+            (None, _) if is_own_id => self
+                .parameters
+                .iter()
+                .find(|parameter| parameter.is_id && names(&parameter.name))?,
             _ => return None,
         };
         let is_object = self.method == Method::GET && !self.is_text;
@@ -200,7 +210,7 @@ impl Operation {
         }
         let caller = context.data::<Caller>()?.clone();
         let request = request.uri(format!("{path}?{query}")).extension(caller);
-        // Routes that read ignore the body.
+        // Routes that read or delete accept the empty object.
         Ok(Some(request.body(Body::from(body.to_string()))?))
     }
 
@@ -238,6 +248,7 @@ fn body_parameters(document: &Value, schema: &Value) -> Vec<Parameter> {
             place: ParameterLocation::Field,
             kind: not_null_if(is_required, openapi::input(document, property)),
             description: text(property, "description").to_owned(),
+            is_id: false,
         });
     }
     if !parameters.is_empty() {
@@ -245,5 +256,11 @@ fn body_parameters(document: &Value, schema: &Value) -> Vec<Parameter> {
     }
     let kind = not_null_if(true, TypeRef::named(openapi::JSON));
     let description = text(object, "description").to_owned();
-    vec![Parameter { name: "body".to_owned(), place: ParameterLocation::Body, kind, description }]
+    vec![Parameter {
+        name: "body".to_owned(),
+        place: ParameterLocation::Body,
+        kind,
+        description,
+        is_id: false,
+    }]
 }

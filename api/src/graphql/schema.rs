@@ -16,15 +16,16 @@ use super::{
 /// The schema, and the names of the fields that return lists.
 pub(super) fn schema(document: &Value, router: &Router) -> (SchemaBuilder, Vec<String>) {
     let operations = operations(document);
-    let root = |name: &str, method: &Method| {
-        let matching = operations.iter().filter(|operation| operation.method == *method);
+    let root = |name: &str, is_query: bool| {
+        let matching =
+            operations.iter().filter(|operation| (operation.method == Method::GET) == is_query);
         matching.fold(Object::new(name), |root, operation| {
             root.field(operation.field(operation.name.clone(), router, None))
         })
     };
-    let query = root("Query", &Method::GET);
-    let mutation = root("Mutation", &Method::POST);
-    let events = subscription::events();
+    let query = root("Query", true);
+    let mutation = root("Mutation", false);
+    let events = subscription::subscriptions();
     let (mutation_name, events_name) = (mutation.type_name(), events.type_name());
     let mut schema = Schema::build(query.type_name(), Some(mutation_name), Some(events_name))
         .register(Scalar::new(openapi::JSON).description("JSON of any form."));
@@ -34,6 +35,8 @@ pub(super) fn schema(document: &Value, router: &Router) -> (SchemaBuilder, Vec<S
     for (name, described) in fields(components, "schemas") {
         if fields(described, "properties").next().is_some() {
             schema = schema.register(object(document, name, described, &operations, router));
+        } else if let Some(union) = openapi::union(name, described) {
+            schema = schema.register(union);
         }
     }
     let lists = operations.iter().filter(|operation| operation.is_list());
@@ -59,7 +62,7 @@ fn object(
             let Some(inherited) = operation.inherited(name, property) else { continue };
             let mut properties = fields(described, "properties");
             let is_taken = properties.any(|(name, _)| camel_case(name) == operation.name);
-            let suffix = if is_taken { "Details" } else { "" };
+            let suffix = if is_taken { "Object" } else { "" };
             let name = format!("{}{suffix}", operation.name);
             object = object.field(operation.field(name, router, Some(inherited)));
         }
@@ -87,21 +90,22 @@ mod tests {
     use async_graphql::dynamic::Schema;
 
     use super::{Router, camel_case, fields, schema};
-    use crate::rest::document;
+    use crate::rest::{Audience, document};
 
     fn generated() -> Schema {
         schema(document(), &Router::new()).0.finish().unwrap()
     }
 
     #[test]
-    fn graphql_offers_every_operation_without_cookies_or_bytes() {
+    fn graphql_offers_every_published_operation_that_returns_no_bytes() {
         let schema = generated();
         let mut names = BTreeSet::new();
         let types = &schema.registry().types;
         for (path, methods) in fields(document(), "paths") {
             for (method, operation) in methods.as_object().unwrap() {
                 let name = camel_case(operation["operationId"].as_str().unwrap());
-                let left_out = operation["tags"][0] == "sign-in" || path.starts_with("/tile/");
+                let left_out = Audience::for_route(method, path) == Audience::Internal
+                    || path.starts_with("/tile/");
                 let root = if method == "get" { "Query" } else { "Mutation" };
                 let is_offered = types[root].field_by_name(&name).is_some();
                 assert_eq!(is_offered, !left_out, "{method} {path}: {name}");
@@ -117,16 +121,19 @@ mod tests {
         for (name, field) in [
             ("Account", "transactions"),
             ("Wallet", "deposits"),
-            ("Wallet", "keyDetails"),
-            ("Transaction", "accountDetails"),
-            ("Transaction", "proposalDetails"),
-            ("Deposit", "walletDetails"),
+            ("Wallet", "key"),
+            ("Transaction", "account"),
+            ("Transaction", "approval"),
+            ("Deposit", "wallet"),
+            ("Refusal", "transactionObject"),
         ] {
             assert!(types[name].field_by_name(field).is_some(), "{name}.{field}");
         }
+        // The filter `address` takes the text, not the object's ID.
+        assert!(types["Address"].field_by_name("deposits").is_none());
         let transactions = types["Account"].field_by_name("transactions").unwrap();
         assert!(
-            transactions.args.contains_key("state") && !transactions.args.contains_key("account")
+            transactions.args.contains_key("state") && !transactions.args.contains_key("accountId")
         );
     }
 

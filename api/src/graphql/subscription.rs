@@ -1,4 +1,4 @@
-//! Subscriptions: entries of the log as they are written, over a WebSocket. Each message counts as a request of
+//! Subscriptions: events and log entries as they are written, over a WebSocket. Each message counts as a request of
 //! its caller, and the token and its permission are checked again each time.
 
 use std::{
@@ -15,14 +15,16 @@ use async_graphql::{
     },
 };
 use futures::{
-    FutureExt as _, Stream, StreamExt as _,
+    FutureExt as _, Stream, StreamExt as _, TryStreamExt as _,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
+use serde::Serialize;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::{Graph, error};
 use crate::{
-    application::{Application, views},
+    application::{Application, EventQuery, ListCursor, MAX_WAIT_S},
     caller::Caller,
     concurrency::{Slot, SlotOwner},
     failure::ApiError,
@@ -35,43 +37,97 @@ const STREAMS: usize = 16;
 /// How long a connection can wait before it sends its token.
 const INTRODUCTION: Duration = Duration::from_secs(10);
 
-pub(super) fn events() -> Subscription {
-    let field = SubscriptionField::new("events", TypeRef::named_nn("LogEntry"), |context| {
-        SubscriptionFieldFuture::new(async move { follow(&context) })
-    });
-    let after = InputValue::new("after", TypeRef::named(TypeRef::INT))
-        .description("The position of the last entry that you know. Default: 0, none.");
-    let field = field.description("Returns every entry after `after`, and then new ones.");
-    Subscription::new("Events").field(field.argument(after))
+pub(super) fn subscriptions() -> Subscription {
+    let argument = |name: &str, kind: &str, description: &str| {
+        InputValue::new(name, TypeRef::named(kind)).description(description)
+    };
+    let events = SubscriptionField::new("events", TypeRef::named_nn("Event"), |context| {
+        SubscriptionFieldFuture::new(async move { follow_events(&context) })
+    })
+    .description("Returns every event after `cursor`, and then new ones.")
+    .argument(argument(
+        "cursor",
+        TypeRef::STRING,
+        "The `cursor` of the last event that you have. Default: begin with the first.",
+    ))
+    .argument(argument("type", TypeRef::STRING, "Returns only events of this type."));
+    let entries = SubscriptionField::new("logEntries", TypeRef::named_nn("LogEntry"), |context| {
+        SubscriptionFieldFuture::new(async move { follow_log(&context) })
+    })
+    .description("Returns every log entry after `after`, and then new ones.")
+    .argument(argument(
+        "after",
+        TypeRef::INT,
+        "The position of the last entry that you have. Default: 0, none.",
+    ));
+    Subscription::new("Subscription").field(events).field(entries)
 }
 
-fn follow<'a>(
-    context: &ResolverContext<'a>,
-) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
-    let application = context.data::<Application>()?;
-    let caller = context.data::<Caller>()?;
-    let permitted = application.authorization().require(caller, "read_events");
+/// Checks that the caller may use `operation`, and returns a function that repeats the check. The token may be
+/// revoked, or its owner lose a role, while the subscription lasts.
+fn authorize(
+    context: &ResolverContext<'_>,
+    operation: &'static str,
+) -> Result<impl Fn() -> BoxFuture<'static, Result<Caller, ApiError>> + Clone + Send + use<>> {
+    let application = context.data::<Application>()?.clone();
+    let permitted = application.authorization().require(context.data::<Caller>()?, operation);
     permitted.map_err(|failure| error(&failure))?;
-    let after = context.args.get("after").map_or(Ok(0), |after| after.u64())?;
     let sign_in = Arc::clone(context.data::<Arc<SignIn>>()?);
     let presented = context.data::<PresentedToken>()?.clone();
-    let owned_application = application.clone();
-    let may_read = move || {
-        let application = owned_application.clone();
-        let sign_in = Arc::clone(&sign_in);
+    Ok(move || {
+        let (application, sign_in) = (application.clone(), Arc::clone(&sign_in));
         let presented = presented.clone();
         async move {
             let caller = sign_in.by_token(&presented).await?;
-            application.authorization().require(&caller, "read_events")
+            application.authorization().require(&caller, operation)?;
+            Ok(caller)
         }
-    };
-    let events = application.follow(after, may_read).map_err(|failure| error(&failure))?;
-    Ok(events.map(entry))
+        .boxed()
+    })
 }
 
-fn entry<'a>(entry: Result<views::LogEntry, ApiError>) -> Result<FieldValue<'a>> {
-    let entry = entry.map_err(|failure| error(&failure))?;
-    Ok(FieldValue::owned_any(serde_json::to_value(entry)?))
+fn follow_events<'a>(
+    context: &ResolverContext<'a>,
+) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
+    let current_caller = authorize(context, "read_events")?;
+    let application = context.data::<Application>()?.clone();
+    let text = |name: &str| {
+        let argument = context.args.get(name).filter(|value| !value.is_null());
+        argument.map(|value| value.string()).transpose()
+    };
+    let cursor = text("cursor")?.map(str::parse::<ListCursor>).transpose();
+    let first = EventQuery {
+        cursor: cursor.map_err(|problem| error(&ApiError::invalid_field("cursor", problem)))?,
+        event_type: text("type")?.map(str::to_owned),
+        wait: Some(MAX_WAIT_S),
+        ..EventQuery::default()
+    };
+    let pages = stream::try_unfold(first, move |query| {
+        let (application, current_caller) = (application.clone(), current_caller.clone());
+        async move {
+            let page = application.events(&current_caller().await?, &query).await?;
+            // The token may have been revoked during the wait.
+            current_caller().await?;
+            let next = EventQuery { cursor: Some(page.next_cursor), ..query };
+            Ok::<_, ApiError>(Some((stream::iter(page.data).map(Ok), next)))
+        }
+    });
+    Ok(pages.try_flatten().map(item))
+}
+
+fn follow_log<'a>(
+    context: &ResolverContext<'a>,
+) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
+    let current_caller = authorize(context, "read_log_entries")?;
+    let after = context.args.get("after").map_or(Ok(0), |after| after.u64())?;
+    let may_read = move || current_caller().map(|caller| caller.map(drop));
+    let entries = context.data::<Application>()?.follow(after, may_read);
+    Ok(entries.map_err(|failure| error(&failure))?.map(item))
+}
+
+fn item<'a>(item: Result<impl Serialize, ApiError>) -> Result<FieldValue<'a>> {
+    let item = item.map_err(|failure| error(&failure))?;
+    Ok(FieldValue::owned_any(serde_json::to_value(item)?))
 }
 
 /// One WebSocket.

@@ -22,8 +22,12 @@ const PUBLIC: &[&str] = &[
     "accounts/statement",
     "addresses",
     "approvals",
+    "approvals/cancel",
+    "approvals/message",
     "assets",
+    "book-transfers",
     "clients",
+    "clients/reserves-proof",
     "deposits",
     "events",
     "labels",
@@ -33,11 +37,13 @@ const PUBLIC: &[&str] = &[
     "transactions/cancel",
     "transactions/preview",
     "transactions/psbt",
+    "transactions/recovery-actions",
     "transactions/sign",
     "transactions/speed-up",
     "unconfirmed-deposits",
     "wallets",
     "wallets/addresses",
+    "wallets/balances",
     "webhooks",
     "webhooks/messages",
     "webhooks/messages/resend",
@@ -71,9 +77,11 @@ impl Audience {
         };
         let is_internal_write =
             !method.eq_ignore_ascii_case("get") && INTERNAL_WRITES.contains(&route.as_str());
+        // Without its parameter, the route of a vote looks like this one.
+        let opens_approval = method.eq_ignore_ascii_case("post") && path == "/api/v1/approvals";
         if is_internal_write || INTERNAL.iter().any(is_below) {
             Self::Internal
-        } else if PUBLIC.contains(&route.as_str()) {
+        } else if PUBLIC.contains(&route.as_str()) && !opens_approval {
             Self::Public
         } else {
             Self::Admin
@@ -134,12 +142,13 @@ mod tests {
             ("POST", "/api/v1/wallets", Audience::Public),
             ("GET", "/api/v1/wallets/{id}", Audience::Public),
             ("POST", "/api/v1/wallets/{id}/addresses", Audience::Public),
-            ("POST", "/api/v1/approvals/{proposal}", Audience::Public),
-            ("POST", "/api/v1/approvals/{proposal}/veto", Audience::Admin),
+            ("POST", "/api/v1/approvals/{id}", Audience::Public),
+            ("POST", "/api/v1/approvals/{id}/veto", Audience::Admin),
+            ("POST", "/api/v1/approvals", Audience::Admin),
             ("GET", "/api/v1/screenings", Audience::Admin),
             ("GET", "/checkpoint", Audience::Admin),
             ("POST", "/api/v1/screenings", Audience::Internal),
-            ("POST", "/api/v1/approvals/{proposal}/relay", Audience::Internal),
+            ("POST", "/api/v1/approvals/{id}/relay", Audience::Internal),
             ("POST", "/api/v1/sign-in/passkey/finish", Audience::Internal),
         ] {
             assert_eq!(Audience::for_route(method, path), audience, "{method} {path}");

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use axum::Json;
 use serde_json::{Map, Value, json};
+use strongroom_projections::{ACCOUNTS, EVENT_TYPES, Kind, Projection, TRANSFERS, VOTES, WALLETS};
 use utoipa::OpenApi;
 
 use super::{
@@ -20,11 +21,11 @@ use super::{
         title = "Strongroom",
         description = "Strongroom keeps digital assets that belong to an institution's clients. \
                        It pays out only what enough users have approved.\n\n\
-                       Amounts are whole numbers of an asset's smallest unit, as decimal strings. \
+                       Amounts are strings in base units, each with a `_decimal` twin in whole units. \
                        Times are RFC 3339 in UTC.\n\n\
                        Most POST requests accept the header `Idempotency-Key`. If you send the same \
-                       request with the same key again, nothing happens twice, and you get the \
-                       first response again, even if it was an error.\n\n\
+                       request with the same key again, nothing happens twice: you get the \
+                       object's current state, or the same error.\n\n\
                        Errors are problem documents (RFC 9457). Their `code` never changes. \
                        Every response has a `Request-Id` header."
     ),
@@ -55,6 +56,7 @@ pub fn document() -> &'static Value {
             "content": { "application/problem+json": { "schema": reference("ProblemDocument") } },
         });
         values_mut(&mut document["paths"]).flat_map(values_mut).for_each(add_problem);
+        add_enums(&mut document);
         examples::add(&mut document);
         document
     });
@@ -82,6 +84,44 @@ fn published(audience: Audience) -> Value {
     audience.restrict(&mut published);
     published.sort_all_objects();
     published
+}
+
+/// Lists the values of the fields and parameters whose Rust types come from crates without OpenAPI schemas.
+fn add_enums(document: &mut Value) {
+    let values = |projection: &Projection, column: &str| {
+        let Some(Kind::OneOf(values)) = projection.column(column).map(|column| column.kind) else {
+            return Vec::new();
+        };
+        values.to_vec()
+    };
+    for (schema, field, mut values) in [
+        ("Event", "type", json!(EVENT_TYPES)),
+        ("CastVote", "vote", json!(values(&VOTES, "vote"))),
+        ("ApprovalMessage", "vote", json!(values(&VOTES, "vote"))),
+        ("RequestTransaction", "priority", json!(values(&TRANSFERS, "priority"))),
+        ("CreateWallet", "tier", json!(values(&WALLETS, "tier"))),
+        ("CreateClient", "kind", json!(values(&ACCOUNTS, "kind"))),
+        ("OpenAccount", "kind", json!(values(&ACCOUNTS, "kind"))),
+    ] {
+        let property = &mut document["components"]["schemas"][schema]["properties"][field];
+        if let Some(values) = values.as_array_mut().filter(|_| has_type(property, "null")) {
+            values.push(Value::Null);
+        }
+        property["enum"] = values;
+    }
+    for (path, name, values) in [
+        ("/api/v1/approvals/{id}/message", "vote", values(&VOTES, "vote")),
+        ("/api/v1/accounts/{id}/statement", "order", vec!["asc", "desc"]),
+        ("/api/v1/events", "order", vec!["asc", "desc"]),
+        ("/api/v1/events", "type", EVENT_TYPES.to_vec()),
+    ] {
+        let parameters = document["paths"][path]["get"]["parameters"].as_array_mut();
+        for parameter in
+            parameters.into_iter().flatten().filter(|parameter| parameter["name"] == name)
+        {
+            parameter["schema"] = json!({ "type": "string", "enum": values });
+        }
+    }
 }
 
 /// Gives an operation the response for failures, because each can fail in the same ways.

@@ -14,7 +14,7 @@ mod tests {
     use serde::{Serialize, de::DeserializeOwned};
     use serde_json::{Map, Value, json};
     use strongroom_domain::{
-        Reason, Token, approval_key, clients, governance, key, policy, proposal, reasons,
+        Reason, Token, approval_key, clients, governance, key, policy, reasons,
     };
 
     static SCHEMAS: LazyLock<Map<String, Value>> = LazyLock::new(|| {
@@ -173,7 +173,6 @@ mod tests {
         compare::<policy::RuleVerdict>("RuleVerdict");
         compare::<policy::Quorum>("Quorum");
         compare::<policy::Valuation>("Valuation");
-        compare::<proposal::BookTransfer>("ProposedBookTransfer");
         compare::<clients::ClientStatus>("ClientStatus");
         compare::<approval_key::VoteEvidence>("ApprovalEvidence");
         compare::<approval_key::ApprovalKey>("ApprovalKey");

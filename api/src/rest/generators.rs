@@ -39,6 +39,8 @@ pub(super) fn for_generators(document: &Value) -> Value {
         schemas.extend(client.map(|client| ("ClientRecord".to_owned(), client)));
         name_parts_of_variants(schemas);
     }
+    document["components"]["schemas"]["EventData"]["discriminator"]["mapping"]["client"] =
+        CLIENT_RECORD.into();
     simplify(&mut document);
     let targets = document.clone();
     add_types_to_nullable(&mut document, &targets);

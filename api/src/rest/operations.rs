@@ -58,8 +58,9 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
 fn projection_routes(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
     ENDPOINTS.iter().flat_map(move |endpoint| {
         let list = (endpoint.action == operation).then(|| ("GET", endpoint.path.to_owned()));
-        let item = (endpoint.item == Some(operation)).then(|| ("GET", endpoint.item_path()));
-        list.into_iter().chain(item)
+        let item_paths = iter::once(endpoint.item_path()).chain(endpoint.details_path());
+        let items = item_paths.filter(move |_| endpoint.item == Some(operation));
+        list.into_iter().chain(items.map(|path| ("GET", path)))
     })
 }
 
@@ -166,7 +167,7 @@ static OTHERS: &[Other] = &[
         READER.for_one_client(),
         &[
             ("GET", "/api/v1/accounts/{id}/statement"),
-            ("GET", "/api/v1/postings/{position}/receipt"),
+            ("GET", "/api/v1/postings/{id}/receipt"),
             ("GET", "/clients/{id}/statement"),
         ],
     ),
@@ -182,6 +183,7 @@ static OTHERS: &[Other] = &[
     ),
     ("read_transfer", READER.for_one_client(), &[("GET", "/withdrawals/{id}")]),
     ("read_proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
+    ("read_book_transfers", READER, &[]),
     ("read_queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
     ("read_refusals", READER, &[]),
     ("read_freezes", READER, &[]),

@@ -47,10 +47,10 @@ pub struct ProblemDocument {
     /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `external_id_conflict`: the
     /// transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub transaction: Option<String>,
-    /// With the code `external_id_conflict`: the proposal that has used the book transfer's external ID.
+    pub transaction_id: Option<String>,
+    /// With the code `external_id_conflict`: the book transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub proposal: Option<String>,
+    pub book_transfer_id: Option<String>,
 }
 
 impl ProblemDocument {
@@ -64,8 +64,8 @@ impl ProblemDocument {
             reason_code: None,
             params: params(failure),
             request_id: RequestId::current().to_string(),
-            transaction: None,
-            proposal: None,
+            transaction_id: None,
+            book_transfer_id: None,
         }
     }
 
@@ -93,10 +93,10 @@ impl ProblemDocument {
         match failure {
             ApiError::Refused(refusal) => refused(refusal),
             ApiError::RefusedAndRecorded { refusal, transfer } => {
-                Self { transaction: Some(transfer.to_string()), ..refused(refusal) }
+                Self { transaction_id: Some(transfer.to_string()), ..refused(refusal) }
             }
             ApiError::AlreadyProposed { refusal, proposal } => {
-                Self { proposal: Some(proposal.to_string()), ..refused(refusal) }
+                Self { book_transfer_id: Some(proposal.to_string()), ..refused(refusal) }
             }
             ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
             ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
@@ -110,6 +110,8 @@ impl ProblemDocument {
                 new("unsupported-media-type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE)
             }
             ApiError::NotFound { .. } => new("not-found", "Not found", S::NOT_FOUND),
+            ApiError::Missing(reason) => new("not-found", "Not found", S::NOT_FOUND)
+                .with_reason(views::Reason::new(&ReasonRenderer::default(), reason)),
             ApiError::Unauthenticated => {
                 new("unauthenticated", "The caller isn't known", S::UNAUTHORIZED)
             }

@@ -7,7 +7,7 @@ use axum::{
     Router,
     extract::{DefaultBodyLimit, RawPathParams, Request, State, rejection::RawPathParamsRejection},
     http::{StatusCode, header::CONTENT_TYPE},
-    routing::{MethodRouter, get, post},
+    routing::{MethodRouter, delete, get, post},
 };
 use serde_json::{Map, Value, json};
 
@@ -44,7 +44,11 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
         let status = StatusCode::from_u16(operation.status).unwrap_or_default();
         Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], response))
     };
-    let router = if operation.method == "GET" { get(handler) } else { post(handler) };
+    let router = match operation.method {
+        "GET" => get(handler),
+        "DELETE" => delete(handler),
+        _ => post(handler),
+    };
     match operation.max_body_bytes {
         Some(bytes) => router.layer(DefaultBodyLimit::max(bytes)),
         None => router,
@@ -86,10 +90,10 @@ fn describe(operation: &Operation) -> Value {
         segments.iter().filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
     for name in in_path {
         let thing = tag.strip_suffix('s').unwrap_or(tag);
-        let thing = if tag == "approvals" { "proposal" } else { thing };
-        // Only webhooks have names instead of UUIDs.
+        let thing = thing.replace('-', " ");
+        // The webhook endpoints of the configuration file have names instead of UUIDs.
         let mut schema = json!({ "type": "string" });
-        if tag != "webhooks" {
+        if tag != "webhook-endpoints" {
             schema["format"] = "uuid".into();
         }
         parameters.push(json!({
@@ -104,10 +108,8 @@ fn describe(operation: &Operation) -> Value {
             "description": "Makes the request safe to retry: 1 to 255 visible ASCII characters.",
         }));
     }
-    // GraphQL's fields have this name, and those of queries need no verb.
-    let id = operation.name.strip_prefix("read_").unwrap_or(operation.name);
     let mut described = json!({
-        "operationId": id,
+        "operationId": operation.id,
         "tags": [tag],
         "summary": operation.summary,
         "parameters": parameters,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Date, Priority, WalletId, policy::Label, proposal::Subject,
+    AccountId, Amount, Asset, ClientId, Date, Priority, WalletId, policy::Label,
 };
 use utoipa::ToSchema;
 
@@ -88,15 +88,36 @@ pub struct RequestedCall {
     pub values: BTreeMap<String, String>,
 }
 
-/// The question, and how long users can vote on it.
+/// The book transfer to create. For each asset, both sides must add up to the same amount.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OpenProposal {
-    /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
-    /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `max_fee`.
-    /// The server also fills in the `content` of `confirm_on_chain`.
-    #[schema(value_type = Object)]
-    pub subject: Subject,
-    /// How many seconds users have to vote. Default: the longest time that the policy allows.
+pub struct CreateBookTransfer {
+    /// The order's ID in your system, in 1 to 200 characters. The log keeps it forever, so it must not be personal
+    /// data. It is unique among book transfers.
+    #[schema(value_type = String, example = "trade-4711")]
+    pub external_id: Label,
+    /// The day of the order in UTC, at most five days ago. Default: today. Auto-approvers require it.
+    #[schema(value_type = Option<String>, example = "2026-12-21")]
+    pub order_date: Option<Date>,
+    /// The accounts to debit.
+    pub from: Vec<BookTransferLeg>,
+    /// The accounts to credit. Both sides together can have 1,000 accounts, and none twice.
+    pub to: Vec<BookTransferLeg>,
+    /// How many seconds approvers have to vote. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
+}
+
+/// One account's part in a book transfer.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BookTransferLeg {
+    /// The account.
+    #[schema(value_type = uuid::Uuid)]
+    pub account_id: AccountId,
+    /// The amount in base units of the account's asset. Send this or `amount_decimal`. Auto-approvers require this one.
+    #[schema(value_type = Option<String>, example = "50000000")]
+    pub amount: Option<Amount>,
+    /// The amount in whole coins or tokens.
+    #[schema(example = "0.5")]
+    pub amount_decimal: Option<String>,
 }

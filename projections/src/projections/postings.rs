@@ -5,9 +5,8 @@ use crate::{
     ACCOUNTS, ApplyError, Column, Filter, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
     Row, Rows, TRANSFERS, View,
     objects::{LOG_POSITION, UPDATED_AT},
-    projection::{joined, stored_number},
+    projection::joined,
 };
-use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
 use strongroom_domain::{
     AccountId, Amount, Date, Event, Stream, TransferId,
@@ -189,14 +188,6 @@ pub struct StatementPage {
 }
 
 impl View<'_> {
-    /// Reads the posting of an event, if it has one.
-    pub fn posting(&self, position: u64, number: usize) -> Result<Option<Row>, QueryError> {
-        let number = i64::try_from(number).unwrap_or(i64::MAX);
-        let key = vec![Cell::Integer(stored_number(position)), Cell::Integer(number)];
-        let mut rows = self.select(&POSTINGS, " WHERE position = ? AND number = ?", key)?;
-        Ok(rows.pop().map(|(_, row)| row))
-    }
-
     /// Reads a page of a statement.
     pub fn statement(
         &self,

@@ -177,6 +177,11 @@ impl DataDirectory {
         self.0.join("webhooks.db")
     }
 
+    /// The exported proofs of reserves that the API serves, each in a directory with its number.
+    pub fn reserves(&self) -> PathBuf {
+        self.0.join("reserves")
+    }
+
     /// An empty file that each finished backup writes again, so its time is that of the last backup.
     pub fn last_backup(&self) -> PathBuf {
         self.0.join("last-backup")

@@ -207,6 +207,7 @@ impl Server {
             controls,
             state,
             last_backup: directory.last_backup(),
+            reserves_directory: directory.reserves(),
             origin: sign_in.site().origin().to_owned(),
         };
         let application = Application::new(parts, &config.limits);

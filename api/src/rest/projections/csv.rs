@@ -7,8 +7,8 @@ use strongroom_domain::{
     policy::{CENTS, format_amount},
 };
 use strongroom_projections::{
-    ACCOUNTS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS, Projection, Row,
-    TRANSFERS, WALLETS,
+    ACCOUNTS, BOOK_TRANSFERS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS,
+    Projection, Row, TRANSFERS, WALLETS,
 };
 
 use super::document::POSITION;
@@ -37,6 +37,7 @@ static EXPORTED: &[(&Projection, &str)] = &[
         "time client_label asset received paid fee balance overdraft purpose external_id deposit transaction proposal \
          account account_kind",
     ),
+    (&BOOK_TRANSFERS, "created_at external_id order_date state from to book_transfer"),
     (&CLIENTS, "label totals status class review_by created_at client kind"),
     (
         &ACCOUNTS,

@@ -5,11 +5,11 @@
 use std::iter::once;
 
 use serde_json::{Map, Value, json};
-use strongroom_projections::{Column, ENTRIES, Kind, Projection};
+use strongroom_projections::{Column, ENTRIES, Kind, ObjectType, Projection};
 
-use super::csv;
+use super::{csv, objects::define_objects};
 use crate::{
-    application::{Detail, LIST_OBJECT, columns, key_column},
+    application::{Detail, LIST_OBJECT, columns, key_column, public_name},
     projections::{ENDPOINTS, Endpoint},
     rest::document::reference,
 };
@@ -20,19 +20,23 @@ pub(in crate::rest) const ID: &str = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f";
 /// A cursor, for examples.
 pub(in crate::rest) const CURSOR_EXAMPLE: &str = "WzEyMDAsbnVsbF0";
 
-type Schemas = Map<String, Value>;
+pub(super) type Schemas = Map<String, Value>;
 
 pub(super) static POSITION: Column =
     Column::integer("position", "The position of the log entry that created the row.");
 
 /// Adds the routes of all projections to the OpenAPI document, and the schemas that they use.
 pub(in crate::rest) fn describe_projections(paths: &mut Value, schemas: &mut Schemas) {
+    define_objects(schemas);
     for endpoint in ENDPOINTS {
         define_row(endpoint.projection, schemas);
         paths[endpoint.path]["get"] =
             if endpoint.newest { newest(endpoint) } else { list(endpoint, schemas) };
         if endpoint.item.is_some() {
-            paths[endpoint.item_path()]["get"] = item(endpoint, schemas);
+            paths[endpoint.item_path()]["get"] = item(endpoint);
+        }
+        if let Some(path) = endpoint.details_path() {
+            paths[path]["get"] = details(endpoint, schemas);
         }
     }
 }
@@ -44,7 +48,7 @@ fn newest(endpoint: &Endpoint) -> Value {
 }
 
 fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
-    let row = pascal_case(endpoint.projection.row);
+    let row = pascal_case(public_name(endpoint.projection));
     let properties = json!({
         "object": { "type": "string", "examples": [LIST_OBJECT], "description": "Always `list`." },
         "data": {
@@ -70,19 +74,19 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
         "text/csv": { "schema": { "type": "string" }, "example": csv::header(endpoint.projection) },
     });
     let filters = endpoint.filters().map(|column| {
-        let mut description = format!("Returns only rows with this value. {}", column.description);
-        if let Some((_, value)) = endpoint.default.filter(|(name, _)| *name == column.name) {
-            description = format!("{description} Default: `{value}`.");
-        }
-        parameter(column, &description)
+        let description = format!("Returns only rows with this value. {}", column.description);
+        parameter(&Column { name: endpoint.parameter_name(column.name), ..*column }, &description)
     });
     let sorting = sorting(endpoint);
     let others =
         endpoint.lookups().chain(PAGING).map(|column| parameter(column, column.description));
-    let id = endpoint.path.rsplit('/').next().unwrap_or(endpoint.projection.name);
+    let id = endpoint.path.rsplit('/').next().unwrap_or(endpoint.projection.name).replace('-', "_");
     let (summary, _) = endpoint.projection.description.split_once('.').unwrap_or_default();
+    let summary = endpoint
+        .object()
+        .map_or_else(|| format!("{summary}."), |_| format!("Lists {}.", id.replace('_', " ")));
     let parameters: Vec<_> = filters.chain(others).chain(sorting).collect();
-    operation(endpoint, id, &format!("{summary}."), &parameters, &content)
+    operation(endpoint, &id, &summary, &parameters, &content)
 }
 
 static PAGING: &[Column] = &[
@@ -104,64 +108,67 @@ static SORT: Column = Column::text("sort", "amount", "Sorts the rows by this col
 /// The parameters by which callers can sort. None, if the list has no such column.
 fn sorting(endpoint: &Endpoint) -> Vec<Value> {
     let Some(first) = endpoint.sortable().next() else { return Vec::new() };
-    let names: Vec<_> = endpoint.sortable().map(|column| format!("`{}`", column.name)).collect();
+    let names: Vec<_> = endpoint
+        .sortable()
+        .map(|column| format!("`{}`", endpoint.parameter_name(column.name)))
+        .collect();
     let description = format!("{} {}.", SORT.description, names.join(", "));
-    let sort = Column { example: first.name, ..SORT };
+    let sort = Column { example: endpoint.parameter_name(first.name), ..SORT };
     vec![parameter(&sort, &description)]
 }
 
-const BELONGS: &str = "what belongs to it: of each list at most the newest 500";
-
-fn item(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
-    let projection = endpoint.projection;
-    let content = json!({ "application/json": { "schema": details(endpoint, schemas) } });
-    let key = projection.column(key_column(projection)).unwrap_or(&POSITION);
+fn id_parameter(endpoint: &Endpoint) -> Value {
+    let key = endpoint.projection.column(key_column(endpoint.projection)).unwrap_or(&POSITION);
     let mut id = parameter(key, key.description);
     id["name"] = "id".into();
     id["in"] = "path".into();
     id["required"] = true.into();
-    let summary = format!("One {}, with {BELONGS}.", projection.row);
-    operation(endpoint, projection.row, &summary, &[id], &content)
+    id
 }
 
-/// The response that contains a single row.
+fn item(endpoint: &Endpoint) -> Value {
+    let name = public_name(endpoint.projection);
+    let content = json!({ "application/json": { "schema": reference(&pascal_case(name)) } });
+    let summary = format!("Returns one {}.", name.replace('_', " "));
+    operation(endpoint, name, &summary, &[id_parameter(endpoint)], &content)
+}
+
 fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
-    let row = pascal_case(endpoint.projection.row);
-    if endpoint.details.is_empty() {
-        return reference(&row);
-    }
+    let object = public_name(endpoint.projection);
+    let owner = pascal_case(object);
     let describe = |mut schema: Value, projection: &Projection| {
         schema["description"] = projection.description.into();
         schema
     };
     let mut properties = Map::new();
-    let own = describe(reference(&row), endpoint.projection);
-    properties.insert(endpoint.projection.row.to_owned(), own);
+    properties.insert(object.to_owned(), describe(reference(&owner), endpoint.projection));
+    for column in endpoint.unpublished_columns() {
+        properties.insert(column.name.to_owned(), schema(&owner, column, schemas));
+    }
     for detail in endpoint.details {
         let (name, schema) = match detail {
             Detail::Rows(projection) => {
                 (projection.name, describe(rows(projection, schemas), projection))
             }
             Detail::Row(projection) => {
-                let row = define_row(projection, schemas);
-                (
-                    projection.row,
-                    describe(json!({ "oneOf": [{ "type": "null" }, row] }), projection),
-                )
+                let mut row = define_row(projection, schemas);
+                allow_null(&mut row);
+                (public_name(projection), describe(row, projection))
             }
             Detail::Entries(_) => (ENTRIES.name, describe(rows(&ENTRIES, schemas), &ENTRIES)),
-            Detail::Added(added) => (added.column.name, schema(&row, &added.column, schemas)),
+            Detail::Added(added) => (added.column.name, schema(&owner, &added.column, schemas)),
         };
         properties.insert(name.to_owned(), schema);
     }
-    let name = format!("{row}Details");
-    let description = format!("One {}, with {BELONGS}.", endpoint.projection.row);
-    let object = json!({
-        "type": "object", "description": description, "properties": properties,
-        "required": [endpoint.projection.row],
+    let name = format!("{owner}Details");
+    let summary =
+        format!("One {object} with its internals, and the newest 500 items of each list.");
+    let described = json!({
+        "type": "object", "description": summary, "properties": properties, "required": [object],
     });
-    schemas.insert(name.clone(), object);
-    reference(&name)
+    schemas.insert(name.clone(), described);
+    let content = json!({ "application/json": { "schema": reference(&name) } });
+    operation(endpoint, &format!("{object}_details"), &summary, &[id_parameter(endpoint)], &content)
 }
 
 fn operation(
@@ -172,9 +179,11 @@ fn operation(
     content: &Value,
 ) -> Value {
     let tag = endpoint.path.rsplit('/').next();
+    let description =
+        endpoint.object().map_or(endpoint.projection.description, |object| object.description);
     json!({
         "operationId": id, "tags": [tag], "summary": summary,
-        "description": endpoint.projection.description, "parameters": parameters,
+        "description": description, "parameters": parameters,
         "responses": { "200": { "description": "What was found.", "content": content } },
     })
 }
@@ -188,12 +197,20 @@ fn parameter(column: &Column, description: &str) -> Value {
 
 /// Describes a projection's rows, and returns a reference to that.
 fn define_row(projection: &Projection, schemas: &mut Schemas) -> Value {
-    let name = pascal_case(projection.row);
+    let name = pascal_case(public_name(projection));
+    if ObjectType::for_projection(projection).is_some() {
+        return reference(&name);
+    }
     let fields: Vec<_> = once(&POSITION).chain(columns(projection)).collect();
     define(&name, projection.description, &fields, schemas)
 }
 
-fn define(name: &str, description: &str, fields: &[&Column], schemas: &mut Schemas) -> Value {
+pub(super) fn define(
+    name: &str,
+    description: &str,
+    fields: &[&Column],
+    schemas: &mut Schemas,
+) -> Value {
     let schema = |field: &&Column| (field.name.to_owned(), schema(name, field, schemas));
     let properties: Map<_, _> = fields.iter().map(schema).collect();
     let required = fields.iter().filter(|field| field.required).map(|field| field.name);
@@ -210,7 +227,7 @@ fn rows(projection: &Projection, schemas: &mut Schemas) -> Value {
 }
 
 /// Describes a column of `owner`.
-fn schema(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
+pub(super) fn schema(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
     let mut schema = kind(owner, column, schemas);
     if !column.required {
         allow_null(&mut schema);
@@ -246,7 +263,7 @@ fn kind(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
     }
 }
 
-fn allow_null(schema: &mut Value) {
+pub(super) fn allow_null(schema: &mut Value) {
     if let Some(kind) = schema.get_mut("type") {
         *kind = json!([kind.take(), "null"]);
     }

@@ -2,6 +2,7 @@
 
 mod csv;
 mod document;
+mod objects;
 pub(super) mod statements;
 
 pub(crate) use document::pascal_case;
@@ -19,8 +20,8 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use serde_json::json;
-use strongroom_projections::{Filter, Projection, Row, RowPage};
+use serde_json::{Value, json};
+use strongroom_projections::{ENTRIES, Filter, Projection, Row, RowPage};
 
 use super::{
     Problem, Shared,
@@ -29,7 +30,8 @@ use super::{
 };
 use crate::{
     application::{
-        Application, InvalidCursor, LIST_OBJECT, ListOrder, Paging, as_written, key_column,
+        Application, Detail, InvalidCursor, LIST_OBJECT, ListOrder, Paging, as_written,
+        filter_spelling, key_column, public_name,
     },
     caller::Caller,
     failure::ApiError,
@@ -66,30 +68,79 @@ pub(super) fn routes() -> Router<Shared> {
                         &uri,
                     ));
                 }
-                Ok::<_, Problem>(json_page(&found, &cursor))
+                Ok::<_, Problem>(json_page(&application, endpoint.projection, found, &cursor))
             };
         let item = move |State(application): State<Application>,
                          caller: Caller,
                          Id(id): Id<String>| async move {
-            if let Some(key) = endpoint.projection.column(key_column(endpoint.projection)) {
-                key.parse(&id).map_err(|error| ApiError::invalid_field("id", error))?;
-            }
+            check_id(endpoint, &id)?;
+            let row = application.row(&caller, endpoint.projection, id).await?;
+            Ok::<_, Problem>(Json(application.row_to_json(endpoint.projection, row)))
+        };
+        let details = move |State(application): State<Application>,
+                            caller: Caller,
+                            Id(id): Id<String>| async move {
+            check_id(endpoint, &id)?;
             let item = application.item(&caller, endpoint.projection, endpoint.details, id).await?;
-            Ok::<_, Problem>(Json(item))
+            Ok::<_, Problem>(Json(details_json(&application, endpoint, &item)))
         };
         let handler = if endpoint.newest { get(newest) } else { get(list) };
-        let router = router.route(endpoint.path, handler);
-        match endpoint.item {
-            Some(_) => router.route(&endpoint.item_path(), get(item)),
-            None => router,
+        let mut router = router.route(endpoint.path, handler);
+        if endpoint.item.is_some() {
+            router = router.route(&endpoint.item_path(), get(item));
         }
+        endpoint
+            .details_path()
+            .into_iter()
+            .fold(router, |router, path| router.route(&path, get(details)))
     })
 }
 
-fn json_page(page: &RowPage, next_cursor: &str) -> Response {
+fn check_id(endpoint: &Endpoint, id: &str) -> Result<(), ApiError> {
+    let Some(key) = endpoint.projection.column(key_column(endpoint.projection)) else {
+        return Ok(());
+    };
+    key.parse(id).map(drop).map_err(|error| ApiError::invalid_field("id", error))
+}
+
+/// Converts the rows of [`Application::item`] to objects, and adds the columns that the object lacks.
+fn details_json(application: &Application, endpoint: &Endpoint, item: &Value) -> Value {
+    let item = Row::from_json(item);
+    let projection = endpoint.projection;
+    let row = Row::from_json(item.get(projection.row));
+    let mut details = Row::default();
+    for column in endpoint.unpublished_columns() {
+        details.set(column.name, row.get(column.name).clone());
+    }
+    details.set(public_name(projection), application.row_to_json(projection, row));
+    for detail in endpoint.details {
+        match detail {
+            Detail::Rows(others) => {
+                details.set(others.name, application.to_json(others, item.rows(others.name)));
+            }
+            Detail::Row(other) => {
+                let row =
+                    item.get(other.row).is_object().then(|| Row::from_json(item.get(other.row)));
+                details.set(public_name(other), row.map(|row| application.row_to_json(other, row)));
+            }
+            Detail::Entries(_) => details.set(ENTRIES.name, item.get(ENTRIES.name).clone()),
+            Detail::Added(added) => {
+                details.set(added.column.name, item.get(added.column.name).clone());
+            }
+        }
+    }
+    details.0.into()
+}
+
+fn json_page(
+    application: &Application,
+    projection: &Projection,
+    page: RowPage,
+    next_cursor: &str,
+) -> Response {
     let list = json!({
-        "object": LIST_OBJECT, "data": page.rows, "has_more": page.has_more,
-        "next_cursor": next_cursor,
+        "object": LIST_OBJECT, "data": application.to_json(projection, page.rows),
+        "has_more": page.has_more, "next_cursor": next_cursor,
     });
     Json(list).into_response()
 }
@@ -137,21 +188,23 @@ pub fn read_query(
             "order" if value == "desc" => paging.order = ListOrder::Desc,
             "order" => return Err(unexpected(name, value, "`asc` or `desc`")),
             "sort" => {
-                let column = endpoint.sortable().find(|column| column.name == value);
+                let column = endpoint
+                    .sortable()
+                    .find(|column| endpoint.parameter_name(column.name) == value);
                 sort = Some(column.ok_or_else(|| unsorted(endpoint, value))?);
             }
             _ => {
-                let column = endpoint.filters().find(|column| column.name == name);
+                let column =
+                    endpoint.filters().find(|column| endpoint.parameter_name(column.name) == name);
                 let column = column.ok_or_else(|| unknown(endpoint, name))?;
-                let value =
-                    column.parse(value).map_err(|error| ApiError::invalid_field(name, error))?;
+                let value = column
+                    .parse(&filter_spelling(column.name, value))
+                    .map_err(|error| ApiError::invalid_field(name, error))?;
                 filter.cells.push((column.name, value));
             }
         }
     }
-    if let Some((column, value)) = endpoint.default.filter(|(column, _)| !given.contains(column)) {
-        filter.cells.push((column, value.into()));
-    }
+    paging.cursor = paging.cursor.within(endpoint.projection.name).map_err(invalid_cursor)?;
     if let Some(column) = sort {
         let after = paging.cursor.sort_value().map_err(invalid_cursor)?;
         let after = after.map(|value| column.parse(value)).transpose();
@@ -174,15 +227,19 @@ fn invalid_cursor(error: InvalidCursor) -> ApiError {
 }
 
 fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
-    let mut parameters: Vec<_> =
-        endpoint.filters().chain(endpoint.lookups()).map(|column| column.name).collect();
+    let mut parameters: Vec<_> = endpoint
+        .filters()
+        .chain(endpoint.lookups())
+        .map(|column| endpoint.parameter_name(column.name))
+        .collect();
     parameters.extend(["limit", "cursor", "order", "sort"]);
     let problem = format!("unknown parameter, expected one of {}", parameters.join(", "));
     ApiError::invalid_field(name, problem)
 }
 
 fn unsorted(endpoint: &Endpoint, name: &str) -> ApiError {
-    let columns: Vec<_> = endpoint.sortable().map(|column| column.name).collect();
+    let columns: Vec<_> =
+        endpoint.sortable().map(|column| endpoint.parameter_name(column.name)).collect();
     let columns = if columns.is_empty() { "nothing".to_owned() } else { columns.join(", ") };
     let problem = format!("this list can't be sorted by `{name}`, but by {columns}");
     ApiError::invalid_field("sort", problem)

@@ -66,30 +66,20 @@ pub(in crate::rest) async fn account_statement(
         return Ok(Json(statement).into_response());
     }
     let next = statement.has_more.then_some(statement.next_cursor.as_str());
-    Ok(csv_page(&application, &POSTINGS, &statement.data, next, &uri))
-}
-
-/// The posting among the events of an entry.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub(in crate::rest) struct PostingEvent {
-    /// The posting's `number`.
-    event: usize,
+    Ok(csv_page(&application, &POSTINGS, &statement.rows, next, &uri))
 }
 
 /// Returns the receipt of a posting: a proof that the log contains it (C2SP tlog-proof).
 ///
-/// It shows no other event of the entry, so a client can get it. Each posting has this path in `receipt`.
-#[utoipa::path(get, path = "/api/v1/postings/{position}/receipt", tag = "postings",
-    params(("position" = u64, Path, description = "The posting's `position`."), PostingEvent),
+/// It shows no other event of the entry, so a client can get it.
+#[utoipa::path(get, path = "/api/v1/postings/{id}/receipt", tag = "postings",
+    params(("id" = uuid::Uuid, Path, description = "The posting's id.")),
     responses((status = 200, description = "The receipt.", body = String,
         content_type = "text/plain")))]
 pub(in crate::rest) async fn posting_receipt(
     State(application): State<Application>,
     caller: Caller,
-    Id(position): Id<u64>,
-    QueryParameters(posting): QueryParameters<PostingEvent>,
+    Id(id): Id<uuid::Uuid>,
 ) -> Result<String, Problem> {
-    Ok(application.posting_receipt(&caller, position, posting.event).await?)
+    Ok(application.posting_receipt(&caller, id).await?)
 }

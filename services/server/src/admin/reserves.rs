@@ -16,7 +16,7 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use serde_json::json;
-use strongroom_api::config::Config;
+use strongroom_api::{application::client_proof_file, config::Config};
 use strongroom_chains::wallet_lines;
 use strongroom_cli::{CliOutput, ExtraUserConfigFile, cant_write, wait_for};
 use strongroom_domain::{
@@ -60,8 +60,9 @@ pub(crate) enum ReservesCommand {
 
 #[derive(Args)]
 pub(crate) struct ReservesExport {
-    /// The directory to write. It must be empty, or not exist yet. Publish only `public` in it.
-    directory: PathBuf,
+    /// The directory to write. It must be empty, or not exist yet. Publish only `public` in it. Default:
+    /// `reserves/<number>` in the data directory, from which the API serves each client's proof.
+    directory: Option<PathBuf>,
     /// The proof's number. Default: the last one that is sealed.
     #[arg(long)]
     epoch: Option<u32>,
@@ -140,9 +141,12 @@ impl ReservesExport {
         let server_client = self.user_config.read()?.connect()?;
         let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
         let config = self.config.read()?;
-        check_output_directory(&self.directory)?;
+        self.directory.as_deref().map(check_output_directory).transpose()?;
         let keys = log_keys(&config)?;
         let epoch = self.find(&config)?;
+        let served = DataDirectory::open(&config.data)?.reserves();
+        let served = || served.join(epoch.facts.number.to_string());
+        let directory = self.directory.clone().unwrap_or_else(served);
         let secret = keys.epoch_secret(epoch.log, &epoch.log_key, epoch.facts.number);
         let secret = secret.map_err(not_written)?;
         // Fails early if the server is away. If totals are hidden, the entry's first event has
@@ -150,17 +154,17 @@ impl ReservesExport {
         // the seal is the first event.
         let receipt =
             wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
-        let clients = write_directory(&self.directory, &epoch, &secret)?;
+        let clients = write_directory(&directory, &epoch, &secret)?;
         if let Some(secret_file) = secret_file {
             secret_file.write(format!("{}\n", Digest(secret)).as_bytes())?;
         }
-        let public = self.directory.join(PUBLIC);
+        let public = directory.join(PUBLIC);
         // Written last, because a directory without the receipt isn't complete.
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
         stdout.json(&json!({
             "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
             "house_clients": epoch.claims.house_clients(),
-            "directory": self.directory, "publish": public, "totals": epoch.sealed.totals,
+            "directory": directory, "publish": public, "totals": epoch.sealed.totals,
         }))
     }
 
@@ -318,7 +322,7 @@ fn write_commitments(
 fn write_claims(clients: &Path, epoch: &SealedEpoch, tree: &SumTree<'_>) -> Result<usize> {
     let mut new = 0;
     for (client, mut claim) in tree.proofs() {
-        let path = client_file(clients, client);
+        let path = client_proof_file(clients, client);
         let opened = OpenOptions::new().create(true).append(true).open(&path);
         let wrong = |source| cant_write(&path, source);
         let mut file = opened.map_err(wrong)?;
@@ -347,14 +351,9 @@ fn write_house_files(clients: &Path, epoch: &SealedEpoch) -> Result<()> {
         header.house = true;
         let mut line = serde_json::to_vec(&header)?;
         line.push(b'\n');
-        write_file(&client_file(clients, client.0), &line)?;
+        write_file(&client_proof_file(clients, client.0), &line)?;
     }
     Ok(())
-}
-
-fn client_file(clients: &Path, client: Uuid) -> PathBuf {
-    let last_byte = client.as_bytes().last().copied().unwrap_or_default();
-    clients.join(format!("{last_byte:02x}/{client}.jsonl"))
 }
 
 fn write_file(path: &Path, bytes: &[u8]) -> Result<()> {

@@ -41,7 +41,7 @@ pub struct Config {
     #[serde(default)]
     pub witnesses: Vec<WitnessConfig>,
     #[serde(default)]
-    pub webhooks: Vec<strongroom_webhooks::WebhookConfig>,
+    pub webhooks: crate::webhooks::WebhookSettings,
     /// If it is missing, the server sends no e-mail.
     pub mail: Option<crate::mail::MailConfig>,
     #[serde(default)]
@@ -341,7 +341,7 @@ impl Config {
         if let Some(controls) = &mut self.controls {
             resolve(&mut controls.directory);
         }
-        for webhook in &mut self.webhooks {
+        for webhook in &mut self.webhooks.endpoints {
             webhook.below(base);
         }
         if let Some(mail) = &mut self.mail {

@@ -1,6 +1,7 @@
 //! What callers can ask for. Each request is checked, and then sent to the command bus or read from the
 //! projections. HTTP is in the layers above.
 
+mod alerts;
 mod approvals;
 mod assets;
 mod book_transfers;
@@ -24,6 +25,7 @@ mod objects;
 mod offline_sessions;
 mod operation;
 mod orders;
+pub mod outbox;
 mod paging;
 mod presenter;
 mod proposals;
@@ -78,7 +80,7 @@ use strongroom_commands::{
 use strongroom_domain::{Actor, Command, Intent, Timestamp};
 use strongroom_projections::{Projections, QueryError, View};
 use strongroom_service::state::ServerState;
-use strongroom_webhooks::{Webhooks, alerts::AlertBoard};
+use strongroom_webhooks::{AllowedOrigin, Webhooks, alerts::AlertBoard};
 use tokio::{sync::Mutex, time::Instant};
 
 use self::quota::DailyQuotas;
@@ -90,6 +92,7 @@ use crate::{
 /// All operations of the API that are rows beside their functions.
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
+        alerts::operations(),
         approvals::operations(),
         assets::operations(),
         book_transfers::operations(),
@@ -136,6 +139,8 @@ struct Inner {
     metrics: Metrics,
     /// Held while an address is derived, because two at once would get the same index.
     deriving: Mutex<()>,
+    /// Held while a webhook endpoint changes, so that its stored form and the one in use agree.
+    changing_webhooks: Mutex<()>,
     quotas: DailyQuotas,
 }
 
@@ -145,6 +150,8 @@ pub struct ApplicationParts {
     pub projections: Projections,
     pub authorization: Authorization,
     pub webhooks: Webhooks,
+    /// The origins to which callers may point webhook endpoints.
+    pub webhook_origins: Vec<AllowedOrigin>,
     pub alerts: AlertBoard,
     pub worker: WorkerHandle,
     pub signers: Signers,
@@ -167,7 +174,13 @@ pub struct ApplicationParts {
 impl Application {
     pub fn new(parts: ApplicationParts, limits: &Limits) -> Self {
         let quotas = DailyQuotas::new(limits);
-        let inner = Inner { parts, metrics: Metrics::default(), deriving: Mutex::new(()), quotas };
+        let inner = Inner {
+            parts,
+            metrics: Metrics::default(),
+            deriving: Mutex::new(()),
+            changing_webhooks: Mutex::new(()),
+            quotas,
+        };
         Self(Arc::new(Box::new(inner)))
     }
 

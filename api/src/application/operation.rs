@@ -166,6 +166,19 @@ where
     Operation::new(name, path, read, run).changing()
 }
 
+/// An operation that deletes something.
+pub(super) fn delete<R, F>(
+    name: &'static str,
+    path: &'static str,
+    run: impl Fn(Application, Call) -> F + Send + Sync + 'static,
+) -> Operation
+where
+    R: Serialize + ToSchema,
+    F: Future<Output = Result<R, ApiError>> + Send + 'static,
+{
+    Operation { method: "DELETE", ..post_without_body(name, path, run).without_key() }
+}
+
 impl Operation {
     /// `read` parses the query or the body.
     fn new<T: 'static, R, F>(

@@ -11,7 +11,6 @@ use strongroom_domain::{
 };
 use strongroom_projections::Balance;
 use strongroom_rpc::Liquidity;
-use strongroom_webhooks::Message;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -386,69 +385,42 @@ views! {
         #[schema(example = "Strongroom asks you to approve a transfer.\n…")]
         message: Option<String>,
     }
-    /// Something that only a human can resolve.
+    /// A problem that only a human can resolve.
     Alert {
+        /// The alert's ID. The same problem gets a new one if it recurs.
+        id: Uuid,
+        /// Always `alert`.
+        #[schema(example = "alert")]
+        object: &'static str,
+        /// `open`, or in an event `closed` once the cause is gone.
+        #[schema(example = "open")]
+        state: &'static str,
         /// The background job that can't continue.
         job: String,
-        /// What waits: a transfer, a key, a network, or a service that several items wait for.
+        /// The job's item, or the service that several items wait for.
         subject: String,
-        /// The labels of the signers that the subject names, if they have any.
+        /// The role of the users who can resolve it.
+        role: String,
+        /// When the alert opened.
+        #[schema(format = DateTime)]
+        created_at: String,
+        /// When it opened or closed.
+        #[schema(format = DateTime)]
+        updated_at: String,
+        /// What is wrong, and what to do. Null in events.
+        #[schema(value_type = Option<AlertDetails>)]
+        unverified: AlertDetails,
+    }
+    /// The explanation of an alert.
+    AlertDetails {
+        /// The labels of the signers that `subject` names.
         label: Option<String>,
-        /// What is wrong. Its message omits the next step, which is in `action`.
+        /// What is wrong.
         reason: Reason,
-        /// Since when something has been wrong.
-        since: String,
         /// What a human should do.
         action: String,
-        /// The role of the users who can do it.
-        role: String,
-        /// How many items wait.
+        /// The number of items that wait.
         items: u64,
-    }
-    /// An address to which the server posts what happens.
-    Webhook {
-        /// The webhook's id in the configuration.
-        webhook: String,
-        /// The scheme, host and port to which messages are sent.
-        origin: String,
-        /// The kinds of events that the receiver wants. Empty: all.
-        events: Vec<String>,
-        /// The position of the last log entry for which messages were created.
-        position: u64,
-        /// How many messages wait to be sent.
-        waiting: u64,
-        /// How many messages the server gave up after many attempts.
-        given_up: u64,
-    }
-    /// A message to a webhook.
-    WebhookMessage from Message as row {
-        /// The message's id. The header `webhook-id` contains it, each time that the message is sent.
-        message: String = row.id,
-        /// What happened.
-        kind: String = row.kind,
-        /// The position of the log entry about which the message is. 0: it isn't about an entry.
-        position: u64 = row.position,
-        /// Messages with the same lane are sent in their order.
-        lane: String = row.lane,
-        /// Whether the message was delivered: `waiting`, `delivered` or `given_up`.
-        state: String = row.delivery.name().to_owned(),
-        /// How often the server tried to send the message.
-        attempts: u32 = row.attempts,
-        /// The result of the last attempt: an HTTP status, or what went wrong.
-        last_result: Option<String> = row.last,
-        /// The message as it is sent.
-        body: String = row.body,
-    }
-    /// Some messages to a webhook.
-    WebhookMessagePage {
-        /// Always `list`.
-        object: String,
-        /// The messages, oldest first.
-        data: Vec<WebhookMessage>,
-        /// Whether more messages follow already.
-        has_more: bool,
-        /// The value of `cursor` that continues the list, now or later.
-        next_cursor: String,
     }
     /// Some entries of the log.
     LogEntryPage {

@@ -30,6 +30,7 @@ const PUBLIC: &[&str] = &[
     "clients/reserves-proof",
     "deposits",
     "events",
+    "events/resend",
     "labels",
     "postings",
     "postings/receipt",
@@ -44,9 +45,9 @@ const PUBLIC: &[&str] = &[
     "wallets",
     "wallets/addresses",
     "wallets/balances",
-    "webhooks",
-    "webhooks/messages",
-    "webhooks/messages/resend",
+    "webhook-endpoints",
+    "webhook-endpoints/deliveries",
+    "webhook-endpoints/rotate-secret",
 ];
 
 /// The internal routes, written like [`PUBLIC`]. Each includes the routes below it.

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use axum::Json;
 use serde_json::{Map, Value, json};
 use strongroom_projections::{ACCOUNTS, EVENT_TYPES, Kind, Projection, TRANSFERS, VOTES, WALLETS};
+use strongroom_webhooks::Delivery;
 use utoipa::OpenApi;
 
 use super::{
@@ -94,8 +95,10 @@ fn add_enums(document: &mut Value) {
         };
         values.to_vec()
     };
+    let deliveries = [Delivery::Pending, Delivery::Delivered, Delivery::Failed].map(Delivery::name);
     for (schema, field, mut values) in [
-        ("Event", "type", json!(EVENT_TYPES)),
+        ("Event", "type", json!(crate::webhooks::api_event_types())),
+        ("WebhookDelivery", "state", json!(deliveries)),
         ("CastVote", "vote", json!(values(&VOTES, "vote"))),
         ("ApprovalMessage", "vote", json!(values(&VOTES, "vote"))),
         ("RequestTransaction", "priority", json!(values(&TRANSFERS, "priority"))),
@@ -114,6 +117,7 @@ fn add_enums(document: &mut Value) {
         ("/api/v1/accounts/{id}/statement", "order", vec!["asc", "desc"]),
         ("/api/v1/events", "order", vec!["asc", "desc"]),
         ("/api/v1/events", "type", EVENT_TYPES.to_vec()),
+        ("/api/v1/webhook-endpoints/{id}/deliveries", "state", deliveries.to_vec()),
     ] {
         let parameters = document["paths"][path]["get"]["parameters"].as_array_mut();
         for parameter in

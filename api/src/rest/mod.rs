@@ -130,7 +130,6 @@ fn documented() -> OpenApiRouter<Shared> {
         .routes(routes!(log::witness_policy))
         .routes(routes!(statements::account_statement))
         .routes(routes!(statements::posting_receipt))
-        .routes(routes!(system::resend_webhook_message))
         .routes(routes!(system::controls))
         .routes(routes!(document::openapi))
         .routes(routes!(document::openapi_admin))

@@ -210,12 +210,6 @@ static OTHERS: &[Other] = &[
     ("read_governance", ALL_ROLES, &[]),
     ("read_policy", ALL_ROLES, &[("GET", "/policy"), ("GET", "/policy/change")]),
     ("read_signers", ALL_ROLES, &[]),
-    // A webhook has an id of its own, and so has each message.
-    (
-        "resend_webhook",
-        Permission::changing(&[Role::Administrator]),
-        &[("POST", "/api/v1/webhooks/{id}/messages/{message}/resend")],
-    ),
 ];
 
 /// The names of all operations, and who may use them.

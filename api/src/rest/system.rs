@@ -1,8 +1,7 @@
 //! Health and controls, for users who run or audit the system, and what every response needs.
 
 use axum::{
-    Json,
-    extract::{Path, Request, State},
+    extract::{Request, State},
     http::{
         HeaderMap, HeaderValue, StatusCode,
         header::{self, CONTENT_TYPE},
@@ -12,10 +11,7 @@ use axum::{
 };
 
 use super::{Problem, Shared};
-use crate::{
-    application::{Application, views},
-    failure::ApiError,
-};
+use crate::{application::Application, failure::ApiError};
 
 /// Says whether the server runs.
 #[utoipa::path(get, path = "/healthz", tag = "system", security(()),
@@ -67,23 +63,6 @@ pub fn protect(headers: &mut HeaderMap) {
     // Responses must not be cached, unless their route allows it.
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-}
-
-/// Sends a message to a webhook again.
-///
-/// The message keeps its id, so receivers can ignore what they already know. It needs no
-/// `Idempotency-Key`.
-#[utoipa::path(post, path = "/api/v1/webhooks/{id}/messages/{message}/resend", tag = "webhooks",
-    params(("id" = String, Path, description = "The webhook's id."),
-        ("message" = String, Path, description = "The message's id.")),
-    responses((status = 202, description = "The message waits to be sent.",
-        body = views::WebhookMessage)))]
-pub(super) async fn resend_webhook_message(
-    State(application): State<Application>,
-    Path((webhook, message)): Path<(String, String)>,
-) -> Result<(StatusCode, Json<views::WebhookMessage>), Problem> {
-    let waits = application.resend_webhook_message(&webhook, &message)?;
-    Ok((StatusCode::ACCEPTED, Json(waits)))
 }
 
 /// Returns what the controls have found since the beginning of the quarter.

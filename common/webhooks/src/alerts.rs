@@ -9,14 +9,17 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Digest, Reason, Timestamp, governance::Role, reason::ReasonRenderer};
+use serde_json::json;
+use strongroom_domain::{Reason, Timestamp, governance::Role, reason::ReasonRenderer};
 use strongroom_service::state::ServerState;
 use strongroom_worker::{
     self as worker, Job, Next, OpenAlert, StateReason, StepError, WorkerHandle,
 };
 use tokio::time::Instant;
 
-use crate::{Announcement, Webhooks};
+use uuid::Uuid;
+
+use crate::{ALERT_UPDATED, Announcement, Webhooks, derive_id};
 
 const STATE_KEY: &str = "alerts";
 /// The pause between two comparisons, so webhooks learn of an alert at most this much later.
@@ -59,6 +62,11 @@ impl Alert {
     pub fn new(job: &str, subject: &str, reason: Reason, since: Timestamp, role: Role) -> Self {
         let (job, subject) = (job.to_owned(), subject.to_owned());
         Self { job, subject, reason, since, role, items: 1, text: None }
+    }
+
+    /// Returns the alert's ID, which is stable across restarts. The same problem gets a new one if it recurs.
+    pub fn id(&self) -> Uuid {
+        derive_id(&["alert", &self.job, &self.subject, &self.since.to_string()])
     }
 
     /// Returns what is wrong.
@@ -141,7 +149,7 @@ impl AlertBoard {
         let (key, new_alert) = with_key(alert);
         let open_alert = alerts.entry(key).or_insert(new_alert).clone();
         self.store(&alerts).await?;
-        self.announce("opened", open_alert.since, &open_alert)
+        self.announce("open", open_alert.since, &open_alert)
     }
 
     /// Returns the alerts that the worker reports now, each with the time when it was first opened.
@@ -181,17 +189,15 @@ impl AlertBoard {
 
     /// Tells webhooks that an alert was opened or closed. The announcement's id follows from the alert, so it can be
     /// repeated after a crash.
-    fn announce(&self, change: &str, at: Timestamp, alert: &Alert) -> Result<(), StepError> {
-        let Alert { job, subject, since, .. } = alert;
-        let hash = Digest::sha256(format!("{job} {subject} {since}").as_bytes()).to_string();
-        self.0.webhooks.announce(&Announcement {
-            id: format!("alert-{change}-{}", hash.get(..32).unwrap_or(&hash)),
-            kind: format!("alert.{change}"),
-            at,
-            transfer: None,
-            ids: vec![("job".to_owned(), job.clone()), ("subject".to_owned(), subject.clone())],
-        })?;
-        Ok(())
+    fn announce(&self, state: &str, at: Timestamp, alert: &Alert) -> Result<(), StepError> {
+        let id = alert.id();
+        // The reason is left out, because its labels and names are rendered for each caller.
+        let data = json!({
+            "id": id, "object": "alert", "state": state, "job": alert.job, "subject": alert.subject,
+            "role": alert.role, "created_at": alert.since, "updated_at": at, "unverified": null,
+        });
+        let key = format!("{id} {state}");
+        Ok(self.0.webhooks.announce(&Announcement { key, kind: ALERT_UPDATED, at, data })?)
     }
 }
 
@@ -235,7 +241,7 @@ impl Job for AlertBoard {
             self.store(&current).await?;
         }
         for alert in difference(&current, announced) {
-            self.announce("opened", alert.since, alert)?;
+            self.announce("open", alert.since, alert)?;
         }
         *announced = current;
         let next_step = worker::after(self.0.worker.now(), INTERVAL);
@@ -388,7 +394,6 @@ mod tests {
             url: "http://127.0.0.1:9/".to_owned(),
             secret_file,
             events: Vec::new(),
-            payload: false,
             allow_private: true,
             after: None,
             attempts: 1,
@@ -397,7 +402,7 @@ mod tests {
         };
         let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
         let state = open_state(directory.path()).await;
-        let webhooks = Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox);
+        let webhooks = Webhooks::new(Endpoint::all(&[config], &[ALERT_UPDATED]).unwrap(), outbox);
         let announced = || webhooks.outbox().list("erp", None, 0, 10).unwrap().len();
         let mut worker = Worker::new(&EmptyLog);
         worker.start(Blocked(Arc::new(AtomicBool::new(true))));

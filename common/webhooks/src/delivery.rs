@@ -1,4 +1,4 @@
-//! The job that delivers the outbox's messages. Those about one transfer are sent in order, so one that fails holds up
+//! The job that delivers the outbox's messages. Those about one object are sent in order, so one that fails holds up
 //! the later ones of its queue, but no other queue. A message that may have been delivered is sent again with the same
 //! id, by which the receiver recognizes it.
 
@@ -12,12 +12,12 @@ use std::{
 };
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
-use reqwest::{StatusCode, header::RETRY_AFTER};
+use reqwest::{Client, StatusCode, header::RETRY_AFTER};
 use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
 use strongroom_worker::{Job, Next, StateReason, StepError, WorkerHandle, after};
 
-use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks, reasons};
+use super::{Endpoint, Message, Outbox, OutboxError, Webhooks, reasons};
 
 /// The longest pause between two attempts.
 const MAX_PAUSE: Duration = Duration::from_hours(6);
@@ -26,7 +26,7 @@ const MAX_RETRY_AFTER_S: u64 = 3600;
 /// An alert is raised after so many failures of a message.
 const ALERT_AFTER: u32 = 10;
 
-/// The messages to one webhook that are delivered in order: those about one transfer or stream.
+/// The messages to one webhook that are delivered in order: those about one object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Queue {
     pub webhook: String,
@@ -50,7 +50,7 @@ pub(crate) struct Deliveries {
 
 impl Deliveries {
     pub(crate) fn new(webhooks: Webhooks, worker: WorkerHandle) -> Self {
-        let names = webhooks.endpoints().iter().map(|endpoint| endpoint.name().to_owned());
+        let names = webhooks.endpoints().into_iter().map(|endpoint| endpoint.id.clone());
         let unavailable = Mutex::new(names.collect());
         Self { webhooks, worker, unavailable }
     }
@@ -85,12 +85,13 @@ impl Job for Deliveries {
     }
 
     async fn step(&self, queue: &Queue, (): &mut ()) -> Result<Next, StepError> {
-        // Without its endpoint, the webhook was removed from the configuration.
+        // The messages of an endpoint that is disabled, or gone from the configuration, stay in the outbox.
         let (Some(endpoint), Some(message)) =
             (self.webhooks.endpoint(&queue.webhook), self.webhooks.outbox().first(queue)?)
         else {
             return Ok(Next::Done);
         };
+        let Some(client) = &endpoint.client else { return Ok(Next::Done) };
         let started = self.worker.now();
         // Another server may have sent this message already. The outbox's job finds that out when it starts.
         if !self.webhooks.ready().contains(&queue.webhook) {
@@ -100,7 +101,7 @@ impl Job for Deliveries {
         if message.next_at > started.micros() {
             return Ok(Next::Wait(retry(queue, &message)));
         }
-        let response = send(&endpoint, &message).await;
+        let response = send(client, &endpoint, &message).await;
         let responds = response.as_ref().err().is_none_or(|failure| failure.responds);
         let is_back = self.note_response(&queue.webhook, responds);
         // After a crash here the message is sent again with the same id.
@@ -115,7 +116,7 @@ impl Job for Deliveries {
                     webhooks.wake(queue);
                 }
             }
-            record(outbox, &endpoint.config, &message, response, now)
+            record(outbox, &endpoint, &message, response, now)
         });
         recording.await.map_err(StepError::failed)??;
         Ok(Next::Continue)
@@ -125,7 +126,7 @@ impl Job for Deliveries {
 /// Stores the result of an attempt, and when the next one is due.
 fn record(
     outbox: &Outbox,
-    config: &WebhookConfig,
+    endpoint: &Endpoint,
     message: &Message,
     response: Result<String, FailedAttempt>,
     now: Timestamp,
@@ -134,12 +135,11 @@ fn record(
         Ok(status) => return outbox.delivered(message.place, &status),
         Err(failure) => failure,
     };
-    if message.attempts.saturating_add(1) >= config.attempts {
+    if message.attempts.saturating_add(1) >= endpoint.attempts {
         tracing::error!(message.webhook, message.id, "gave up sending a message to a webhook");
         return outbox.failed(message.place, &failure.reason, None);
     }
-    let first_pause = Duration::from_millis(config.first_pause_ms.max(1));
-    let next = after(now, pause(first_pause, message.attempts, failure.retry_after_s));
+    let next = after(now, pause(endpoint.first_pause, message.attempts, failure.retry_after_s));
     outbox.failed(message.place, &failure.reason, Some(next.micros()))
 }
 
@@ -164,15 +164,18 @@ struct FailedAttempt {
 }
 
 /// Posts a message in the Standard Webhooks form.
-async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAttempt> {
+async fn send(
+    client: &Client,
+    endpoint: &Endpoint,
+    message: &Message,
+) -> Result<String, FailedAttempt> {
     let failure = |reason: String| FailedAttempt { reason, responds: false, retry_after_s: None };
-    let secrets =
-        Secrets::read(&endpoint.config.secret_file).map_err(|error| failure(error.to_string()))?;
-    let timestamp = clock::now().micros() / 1_000_000;
+    let now = clock::now();
+    let secrets = endpoint.secrets(now).map_err(|error| failure(error.to_string()))?;
+    let timestamp = now.micros() / 1_000_000;
     let signature = secrets.sign(&message.id, timestamp, &message.body);
     drop(secrets);
-    let request = endpoint
-        .client
+    let request = client
         .post(endpoint.url.clone())
         .header("content-type", "application/json")
         .header("webhook-id", &message.id)

@@ -1,6 +1,5 @@
-//! A webhook as it is configured, and the addresses that it may use. Private ones must be allowed explicitly. Otherwise
-//! an attacker who controls the name in a URL could have the server send requests to hosts in its
-//! own network.
+//! A webhook endpoint, and the addresses that it may use. Private ones must be allowed explicitly. Otherwise an attacker
+//! who controls the name in a URL could have the server send requests to hosts in its own network.
 
 use std::{
     io,
@@ -14,9 +13,11 @@ use reqwest::{
     Client, Url,
     dns::{Addrs, Name, Resolve, Resolving},
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use strongroom_domain::{Timestamp, UserId};
+use uuid::Uuid;
 
-use super::secret::{SecretError, Secrets};
+use crate::{AllowedOrigin, SecretError, Secrets, SigningSecret};
 
 /// `[[webhooks]]`.
 #[derive(Clone, Debug, Deserialize)]
@@ -29,12 +30,9 @@ pub struct WebhookConfig {
     /// File with the secret, `whsec_…`. Its mode must be 0600. To replace the secret, write the new one
     /// in the first line and the old one in the second. No restart is needed.
     pub secret_file: PathBuf,
-    /// The events to send, such as `transfer.confirmed`, or `transfer.*` for all of a kind. Default: all.
+    /// The event types to send, such as `transaction.updated` or `alert.*`. Default: all but reminders.
     #[serde(default)]
     pub events: Vec<String>,
-    /// With this, messages also contain the event's fields, with amounts, addresses and users' ids. Default: no.
-    #[serde(default)]
-    pub payload: bool,
     /// Whether the URL can be in a private network. Default: no.
     #[serde(default)]
     pub allow_private: bool,
@@ -65,13 +63,62 @@ const fn seconds() -> u64 {
     15
 }
 
+/// The type of the event that reports that an alert has opened or closed.
+pub const ALERT_UPDATED: &str = "alert.updated";
+/// The type of the event that reports that a deadline is near. It is sent only to endpoints that name it.
+pub const REMINDER_DUE: &str = "reminder.due";
+
+/// A receiver of webhooks.
 pub struct Endpoint {
-    pub config: WebhookConfig,
+    /// The `id` in the configuration file, or the UUID of an endpoint that was created through the API.
+    pub id: String,
+    /// The URL to which events are posted. Its path and query can contain a secret.
     pub url: Url,
-    pub(crate) client: Client,
+    /// The subscribed event types, each of which can end in `*`. Empty: all.
+    pub events: Vec<String>,
+    /// The log position after which the endpoint's events begin. `None`: the head when it is first used.
+    pub after: Option<u64>,
+    /// Where the endpoint is defined.
+    pub source: EndpointSource,
+    /// `None` if the endpoint is disabled.
+    pub(crate) client: Option<Client>,
+    pub(crate) attempts: u32,
+    pub(crate) first_pause: Duration,
 }
 
-/// Why a webhook can't be used as it is configured. The server doesn't start.
+/// Where an [`Endpoint`] is defined.
+pub enum EndpointSource {
+    /// The configuration file, which names the file with the endpoint's secrets.
+    Config(PathBuf),
+    /// The API.
+    Api(ManagedEndpoint),
+}
+
+/// An endpoint that was created through the API, as the server's encrypted state stores it.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ManagedEndpoint {
+    /// The endpoint's ID.
+    pub id: Uuid,
+    /// See [`Endpoint::url`].
+    pub url: String,
+    /// See [`Endpoint::events`].
+    pub events: Vec<String>,
+    /// See [`Endpoint::after`].
+    pub after: u64,
+    /// The only caller that may rotate the secret.
+    pub created_by: UserId,
+    /// When it was created.
+    pub created_at: Timestamp,
+    /// When it was created, or its secret was last rotated.
+    pub updated_at: Timestamp,
+    /// The signing secret.
+    pub secret: SigningSecret,
+    /// The secret before the last rotation, and until when it signs too.
+    pub previous_secret: Option<(SigningSecret, Timestamp)>,
+}
+
+/// Why an endpoint can't be used as it is defined.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     #[error(
@@ -80,14 +127,47 @@ pub enum EndpointError {
     Name(String),
     /// The URL isn't repeated, because it may contain a password.
     #[error("webhook {id}: {reason}")]
-    Url { id: String, reason: String },
+    Url { id: String, reason: &'static str },
+    #[error("webhook {id}: {source}")]
+    Events { id: String, source: UnknownEventType },
     #[error("webhook {id}: {source}")]
     Secret { id: String, source: SecretError },
 }
 
+/// A subscription that matches no event type, so that its endpoint would silently miss events.
+#[derive(Debug, thiserror::Error)]
+#[error("`{pattern}` matches no event type. The types are {known}")]
+pub struct UnknownEventType {
+    pattern: String,
+    known: String,
+}
+
+/// Checks that each pattern matches one of the `known` event types.
+pub fn check_event_types(patterns: &[String], known: &[&str]) -> Result<(), UnknownEventType> {
+    let unknown = patterns.iter().find(|pattern| !known.iter().any(|kind| matches(pattern, kind)));
+    unknown.map_or(Ok(()), |pattern| {
+        Err(UnknownEventType { pattern: pattern.clone(), known: known.join(", ") })
+    })
+}
+
+fn matches(pattern: &str, kind: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == kind, |prefix| kind.starts_with(prefix))
+}
+
+fn subscribes(patterns: &[String], kind: &str) -> bool {
+    if kind == REMINDER_DUE {
+        return patterns.iter().any(|pattern| pattern != "*" && matches(pattern, kind));
+    }
+    patterns.is_empty() || patterns.iter().any(|pattern| matches(pattern, kind))
+}
+
 impl Endpoint {
-    /// Reads all secrets, so that mistakes are found at the start.
-    pub fn all(configured: &[WebhookConfig]) -> Result<Vec<Self>, EndpointError> {
+    /// Opens the endpoints of a configuration file, for a service that emits `event_types`. Reads all secrets, so that
+    /// mistakes are found at startup.
+    pub fn all(
+        configured: &[WebhookConfig],
+        event_types: &[&str],
+    ) -> Result<Vec<Self>, EndpointError> {
         let mut names = std::collections::BTreeSet::new();
         configured
             .iter()
@@ -95,63 +175,114 @@ impl Endpoint {
                 if !is_name(&config.id) || !names.insert(&config.id) {
                     return Err(EndpointError::Name(config.id.clone()));
                 }
-                Self::open(config.clone())
+                check_event_types(&config.events, event_types)
+                    .map_err(|source| EndpointError::Events { id: config.id.clone(), source })?;
+                Self::configured(config.clone())
             })
             .collect()
     }
 
-    fn open(config: WebhookConfig) -> Result<Self, EndpointError> {
-        let id = config.id.clone();
-        let wrong = |reason: &str| EndpointError::Url { id: id.clone(), reason: reason.to_owned() };
-        let url: Url = config
-            .url
-            .parse()
-            .map_err(|_| wrong("the url is wrong: write one like https://example.com/hook"))?;
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err(wrong(
-                "leave the user and the password out of the url, because logs contain it",
-            ));
-        }
-        match (url.scheme(), config.allow_private) {
-            ("https", _) | ("http", true) => {}
-            _ => return Err(wrong("the url must begin with https://")),
-        }
-        let host = url.host_str().ok_or_else(|| wrong("the url has no host"))?;
-        let literal = host.trim_start_matches('[').trim_end_matches(']').parse();
-        if literal.is_ok_and(|address| !is_public(address)) && !config.allow_private {
-            return Err(wrong("the address is private: set allow_private if it belongs to you"));
-        }
-        // No proxy, because it would resolve names itself, also to private addresses.
-        let mut client = strongroom_http::direct_builder()
-            .timeout(Duration::from_secs(config.timeout_s.clamp(1, 120)))
-            .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")));
-        if !config.allow_private {
-            client = client.dns_resolver(Arc::new(PublicOnly));
-        }
-        let client = client.build().map_err(|_| wrong("the HTTP client can't be created"))?;
+    fn configured(config: WebhookConfig) -> Result<Self, EndpointError> {
+        let id = config.id;
+        let invalid = |reason| EndpointError::Url { id: id.clone(), reason };
+        let url = parse_url(&config.url).map_err(invalid)?;
+        let client = client(&url, config.allow_private, config.timeout_s).map_err(invalid)?;
         Secrets::read(&config.secret_file)
-            .map_err(|source| EndpointError::Secret { id, source })?;
-        Ok(Self { config, url, client })
+            .map_err(|source| EndpointError::Secret { id: id.clone(), source })?;
+        Ok(Self {
+            id,
+            url,
+            events: config.events,
+            after: config.after,
+            source: EndpointSource::Config(config.secret_file),
+            client: Some(client),
+            attempts: config.attempts,
+            first_pause: Duration::from_millis(config.first_pause_ms.max(1)),
+        })
     }
 
-    pub fn name(&self) -> &str {
-        &self.config.id
+    /// Opens an endpoint that was created through the API. It is disabled unless an entry of `allowed` permits its URL,
+    /// so removing an origin from the configuration also stops existing endpoints.
+    pub fn managed(
+        managed: ManagedEndpoint,
+        allowed: &[AllowedOrigin],
+    ) -> Result<Self, EndpointError> {
+        let id = managed.id.to_string();
+        let invalid = |reason| EndpointError::Url { id: id.clone(), reason };
+        let url = parse_url(&managed.url).map_err(invalid)?;
+        let permitting = allowed.iter().filter(|origin| origin.permits(&url));
+        let allow_private = permitting.map(|origin| origin.allow_private).max();
+        let client = allow_private.and_then(|private| client(&url, private, seconds()).ok());
+        Ok(Self {
+            id,
+            url,
+            events: managed.events.clone(),
+            after: Some(managed.after),
+            source: EndpointSource::Api(managed),
+            client,
+            attempts: attempts(),
+            first_pause: Duration::from_millis(first_pause()),
+        })
     }
 
+    /// Whether events are sent to it. See [`Self::managed`].
+    pub const fn is_enabled(&self) -> bool {
+        self.client.is_some()
+    }
+
+    /// Whether the endpoint subscribes to events of this type.
     pub fn wants(&self, kind: &str) -> bool {
-        self.config.wants(kind)
+        subscribes(&self.events, kind)
+    }
+
+    /// Returns the secrets that sign at `now`. A file is read for each message, so it can change without a restart.
+    pub(crate) fn secrets(&self, now: Timestamp) -> Result<Secrets, SecretError> {
+        let managed = match &self.source {
+            EndpointSource::Config(file) => return Secrets::read(file),
+            EndpointSource::Api(managed) => managed,
+        };
+        let previous = managed.previous_secret.iter().filter(|(_, until)| now < *until);
+        let secrets = std::iter::once(&managed.secret).chain(previous.map(|(secret, _)| secret));
+        Secrets::from_lines(secrets.map(SigningSecret::expose))
+            .ok_or_else(|| SecretError::Form(self.id.clone()))
     }
 }
 
+fn parse_url(text: &str) -> Result<Url, &'static str> {
+    let url: Url = text
+        .parse()
+        .map_err(|_| "the URL is malformed: write one like https://example.com/hook")?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err("leave the user and the password out of the URL, because logs contain it");
+    }
+    Ok(url)
+}
+
+/// Creates the client for a URL. It follows no redirects.
+fn client(url: &Url, allow_private: bool, timeout_s: u64) -> Result<Client, &'static str> {
+    match (url.scheme(), allow_private) {
+        ("https", _) | ("http", true) => {}
+        _ => return Err("the URL must begin with https://"),
+    }
+    let host = url.host_str().ok_or("the URL has no host")?;
+    let literal = host.trim_start_matches('[').trim_end_matches(']').parse();
+    if literal.is_ok_and(|address| !is_public(address)) && !allow_private {
+        return Err("the address is private: set allow_private if it belongs to you");
+    }
+    // No proxy, because it would resolve names itself, also to private addresses.
+    let mut client = strongroom_http::direct_builder()
+        .timeout(Duration::from_secs(timeout_s.clamp(1, 120)))
+        .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")));
+    if !allow_private {
+        client = client.dns_resolver(Arc::new(PublicOnly));
+    }
+    client.build().map_err(|_| "the HTTP client can't be created")
+}
+
 impl WebhookConfig {
-    /// Whether the webhook subscribes to events of this type.
+    /// Whether the endpoint subscribes to events of this type.
     pub fn wants(&self, kind: &str) -> bool {
-        let events = &self.events;
-        events.is_empty()
-            || events.iter().any(|wanted| match wanted.strip_suffix('*') {
-                Some(beginning) => kind.starts_with(beginning),
-                None => wanted == kind,
-            })
+        subscribes(&self.events, kind)
     }
 
     /// A relative path begins at `base`.

@@ -1,21 +1,26 @@
 //! Webhook delivery (Standard Webhooks), and the [`alerts`] that are reported through it.
 //!
 //! Messages are queued in a durable [`Outbox`] and sent by a background job, so an unavailable receiver delays nothing
-//! else. The custody server queues a message for each event of the log; observers only send alerts.
+//! else. The custody server queues a message for each event of the API; observers only send alerts.
 
 pub mod alerts;
 mod delivery;
 mod endpoint;
 mod message;
+mod origin;
 mod outbox;
 pub mod reasons;
 mod secret;
 
 pub use delivery::Queue;
-pub use endpoint::{Endpoint, EndpointError, WebhookConfig};
-pub use message::{Announcement, NewMessage};
+pub use endpoint::{
+    ALERT_UPDATED, Endpoint, EndpointError, EndpointSource, ManagedEndpoint, REMINDER_DUE,
+    UnknownEventType, WebhookConfig, check_event_types,
+};
+pub use message::{Announcement, NewMessage, derive_id};
+pub use origin::AllowedOrigin;
 pub use outbox::{Delivery, Message, Outbox, OutboxError, QueueStatus};
-pub use secret::{SecretError, Secrets};
+pub use secret::{SecretError, Secrets, SigningSecret};
 
 use std::{
     collections::BTreeSet,
@@ -32,7 +37,7 @@ use self::delivery::Deliveries;
 pub struct Webhooks(Arc<WebhookParts>);
 
 struct WebhookParts {
-    endpoints: Vec<Arc<Endpoint>>,
+    endpoints: Mutex<Vec<Arc<Endpoint>>>,
     outbox: Outbox,
     /// The webhooks for which this server knows what others have delivered, see [`Webhooks::ready`].
     ready: Mutex<BTreeSet<String>>,
@@ -42,7 +47,7 @@ struct WebhookParts {
 
 impl Webhooks {
     pub fn new(endpoints: Vec<Endpoint>, outbox: Outbox) -> Self {
-        let endpoints = endpoints.into_iter().map(Arc::new).collect();
+        let endpoints = Mutex::new(endpoints.into_iter().map(Arc::new).collect());
         let ready = Mutex::default();
         let deliveries = OnceLock::new();
         Self(Arc::new(WebhookParts { endpoints, outbox, ready, deliveries }))
@@ -51,7 +56,7 @@ impl Webhooks {
     /// Starts only the job that empties the outbox, for a program that sends no events of the log. It has no standby that
     /// could have delivered something.
     pub fn start_without_events(&self, worker: &mut Worker) {
-        self.ready().extend(self.0.endpoints.iter().map(|endpoint| endpoint.name().to_owned()));
+        self.ready().extend(self.endpoints().iter().map(|endpoint| endpoint.id.clone()));
         self.start_deliveries(worker);
     }
 
@@ -62,13 +67,33 @@ impl Webhooks {
         let _ = self.0.deliveries.set(worker.start(job));
     }
 
-    pub fn endpoints(&self) -> &[Arc<Endpoint>] {
-        &self.0.endpoints
+    /// Returns all endpoints, oldest first.
+    pub fn endpoints(&self) -> Vec<Arc<Endpoint>> {
+        self.lock_endpoints().clone()
     }
 
-    /// Returns the configured webhook with this name.
-    pub fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
-        self.0.endpoints.iter().find(|endpoint| endpoint.name() == name).cloned()
+    /// Returns the endpoint with this ID.
+    pub fn endpoint(&self, id: &str) -> Option<Arc<Endpoint>> {
+        self.lock_endpoints().iter().find(|endpoint| endpoint.id == id).cloned()
+    }
+
+    /// Adds an endpoint, or replaces the one with its ID.
+    pub fn set_endpoint(&self, endpoint: Arc<Endpoint>) {
+        let mut endpoints = self.lock_endpoints();
+        match endpoints.iter_mut().find(|existing| existing.id == endpoint.id) {
+            Some(existing) => *existing = endpoint,
+            None => endpoints.push(endpoint),
+        }
+    }
+
+    /// Removes an endpoint with its messages. A request that is in flight still completes.
+    pub fn remove_endpoint(&self, id: &str) -> Result<(), OutboxError> {
+        self.lock_endpoints().retain(|endpoint| endpoint.id != id);
+        self.0.outbox.remove(id)
+    }
+
+    fn lock_endpoints(&self) -> MutexGuard<'_, Vec<Arc<Endpoint>>> {
+        self.0.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn outbox(&self) -> &Outbox {
@@ -89,15 +114,16 @@ impl Webhooks {
     /// Sends something that is no event of the log, such as a reminder. If it is announced twice with
     /// one id, it is sent once.
     pub fn announce(&self, announcement: &Announcement) -> Result<(), OutboxError> {
-        for endpoint in &self.0.endpoints {
-            if endpoint.wants(&announcement.kind) {
-                self.put(endpoint.name(), announcement.message())?;
+        for endpoint in self.endpoints() {
+            if endpoint.is_enabled() && endpoint.wants(announcement.kind) {
+                self.put(&endpoint.id, announcement.message())?;
             }
         }
         Ok(())
     }
 
-    fn put(&self, webhook: &str, message: NewMessage) -> Result<(), OutboxError> {
+    /// Queues a message, unless the outbox has it for this endpoint already.
+    pub fn put(&self, webhook: &str, message: NewMessage) -> Result<(), OutboxError> {
         self.0.outbox.put(webhook, &message)?;
         self.wake(Queue { webhook: webhook.to_owned(), lane: message.lane });
         Ok(())

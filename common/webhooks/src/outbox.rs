@@ -16,11 +16,12 @@ use super::{Queue, message::NewMessage};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delivery {
-    Waiting,
+    /// It awaits its first attempt, or a retry.
+    Pending,
     /// The receiver responded with a status 2xx.
     Delivered,
     /// All attempts failed. A user can send it again.
-    GivenUp,
+    Failed,
 }
 
 /// A message to a webhook.
@@ -52,21 +53,21 @@ pub struct Message {
 pub struct QueueStatus {
     /// The position of the last entry for which messages were created.
     pub cursor: u64,
-    pub waiting: u64,
-    pub given_up: u64,
+    pub pending: u64,
+    pub failed: u64,
 }
 
 impl Delivery {
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Waiting => "waiting",
+            Self::Pending => "pending",
             Self::Delivered => "delivered",
-            Self::GivenUp => "given_up",
+            Self::Failed => "failed",
         }
     }
 
-    pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Waiting, Self::Delivered, Self::GivenUp]
+    fn from_name(name: &str) -> Option<Self> {
+        [Self::Pending, Self::Delivered, Self::Failed]
             .into_iter()
             .find(|delivery| delivery.name() == name)
     }
@@ -93,8 +94,8 @@ const SCHEMA: &str = "
         last TEXT,
         UNIQUE (webhook, id)
     ) STRICT;
-    CREATE INDEX IF NOT EXISTS waiting ON messages (webhook, lane, place)
-        WHERE delivery = 'waiting';
+    CREATE INDEX IF NOT EXISTS pending ON messages (webhook, lane, place)
+        WHERE delivery = 'pending';
     CREATE INDEX IF NOT EXISTS in_order ON messages (webhook, place);
     CREATE INDEX IF NOT EXISTS by_delivery ON messages (webhook, delivery, place);
 ";
@@ -106,17 +107,17 @@ const MAX_DELIVERED: u64 = 10_000;
 
 /// The next message of a queue. The index is named because SQLite could prefer `by_delivery`, and would
 /// then read all messages that wait for the webhook.
-const NEXT_MESSAGE: &str = "SELECT * FROM messages INDEXED BY waiting
-    WHERE webhook = ?1 AND lane = ?2 AND delivery = 'waiting' ORDER BY place LIMIT 1";
+const NEXT_MESSAGE: &str = "SELECT * FROM messages INDEXED BY pending
+    WHERE webhook = ?1 AND lane = ?2 AND delivery = 'pending' ORDER BY place LIMIT 1";
 const FIRST_WAITING_POSITION: &str = "SELECT position FROM messages INDEXED BY by_delivery
-    WHERE webhook = ?1 AND delivery = 'waiting' AND position > ?2 ORDER BY place LIMIT 1";
+    WHERE webhook = ?1 AND delivery = 'pending' AND position > ?2 ORDER BY place LIMIT 1";
 /// Removes all but the newest delivered messages.
 const PRUNE: &str = "DELETE FROM messages
     WHERE webhook = ?1 AND delivery = 'delivered' AND place <= (
         SELECT place FROM messages WHERE webhook = ?1 AND delivery = 'delivered'
         ORDER BY place DESC LIMIT 1 OFFSET ?2)";
 const RETRY_NOW: &str =
-    "UPDATE messages SET next_at = 0 WHERE webhook = ?1 AND delivery = 'waiting'";
+    "UPDATE messages SET next_at = 0 WHERE webhook = ?1 AND delivery = 'pending'";
 const PAGE: &str =
     "SELECT * FROM messages WHERE webhook = ?1 AND place > ?2 ORDER BY place LIMIT ?3";
 const PAGE_BY_DELIVERY: &str = "SELECT * FROM messages
@@ -163,7 +164,7 @@ impl Outbox {
         // If more was delivered than this outbox ever had, another server was active since. It has also delivered what
         // still waits here.
         transaction.execute(
-            "UPDATE messages SET delivery = 'delivered' WHERE webhook = ?1 AND delivery = 'waiting'
+            "UPDATE messages SET delivery = 'delivered' WHERE webhook = ?1 AND delivery = 'pending'
              AND position BETWEEN 1 AND ?2
              AND ?2 > (SELECT cursor FROM webhooks WHERE id = ?1)",
             params![webhook, sql_integer(delivered)],
@@ -177,6 +178,21 @@ impl Outbox {
         let cursor = transaction.query_row(cursor, [webhook], |row| read_unsigned(row, 0))?;
         transaction.commit()?;
         Ok(cursor)
+    }
+
+    /// Moves the cursors that are beyond the log's `head` back to before that entry, which is then a rollback. Drops
+    /// the messages of the entries that it has abandoned, so that none is sent or resent.
+    pub fn rewind(&self, head: u64) -> Result<(), OutboxError> {
+        let mut db = self.db();
+        let transaction = db.transaction()?;
+        for sql in [
+            "DELETE FROM messages WHERE position >= ?1
+             AND webhook IN (SELECT id FROM webhooks WHERE cursor > ?1)",
+            "UPDATE webhooks SET cursor = ?1 - 1 WHERE cursor > ?1",
+        ] {
+            transaction.execute(sql, [sql_integer(head)])?;
+        }
+        Ok(transaction.commit()?)
     }
 
     /// Returns the position up to which this server has delivered or given up all messages. `None`: the webhook is new
@@ -209,13 +225,14 @@ impl Outbox {
     ) -> Result<(), OutboxError> {
         let mut db = self.db();
         let transaction = db.transaction()?;
-        for message in messages {
-            insert(&transaction, webhook, message)?;
-        }
-        transaction.execute(
+        let updated = transaction.execute(
             "UPDATE webhooks SET cursor = ?2 WHERE id = ?1",
             params![webhook, sql_integer(cursor)],
         )?;
+        // The webhook may have been removed since the messages were created.
+        for message in messages.iter().filter(|_| updated > 0) {
+            insert(&transaction, webhook, message)?;
+        }
         transaction.prepare_cached(PRUNE)?.execute(params![webhook, sql_integer(MAX_DELIVERED)])?;
         Ok(transaction.commit()?)
     }
@@ -225,10 +242,18 @@ impl Outbox {
         Ok(insert(&self.db(), webhook, message)?)
     }
 
+    /// Deletes a webhook's cursor and messages.
+    pub(crate) fn remove(&self, webhook: &str) -> Result<(), OutboxError> {
+        let db = self.db();
+        db.execute("DELETE FROM messages WHERE webhook = ?1", [webhook])?;
+        db.execute("DELETE FROM webhooks WHERE id = ?1", [webhook])?;
+        Ok(())
+    }
+
     /// Returns the queues that have messages to deliver.
     pub(crate) fn queues(&self) -> Result<Vec<Queue>, OutboxError> {
         let db = self.db();
-        let waiting = "SELECT DISTINCT webhook, lane FROM messages WHERE delivery = 'waiting'";
+        let waiting = "SELECT DISTINCT webhook, lane FROM messages WHERE delivery = 'pending'";
         let mut statement = db.prepare_cached(waiting)?;
         let queue = |row: &Row<'_>| Ok(Queue { webhook: row.get(0)?, lane: row.get(1)? });
         Ok(statement.query_map([], queue)?.collect::<rusqlite::Result<_>>()?)
@@ -263,7 +288,7 @@ impl Outbox {
         last: &str,
         next_at: Option<u64>,
     ) -> Result<(), OutboxError> {
-        let delivery = next_at.map_or(Delivery::GivenUp, |_| Delivery::Waiting);
+        let delivery = next_at.map_or(Delivery::Failed, |_| Delivery::Pending);
         self.db().execute(
             "UPDATE messages SET delivery = ?2, attempts = attempts + 1, last = ?3,
              next_at = coalesce(?4, next_at) WHERE place = ?1",
@@ -280,12 +305,17 @@ impl Outbox {
 
     /// `None`: there is no such message.
     pub(crate) fn resend(&self, webhook: &str, id: &str) -> Result<Option<Message>, OutboxError> {
-        let db = self.db();
-        db.execute(
-            "UPDATE messages SET delivery = 'waiting', attempts = 0, next_at = 0
+        self.db().execute(
+            "UPDATE messages SET delivery = 'pending', attempts = 0, next_at = 0
              WHERE webhook = ?1 AND id = ?2",
             [webhook, id],
         )?;
+        self.message(webhook, id)
+    }
+
+    /// Returns a webhook's message, or `None` if the outbox doesn't have it.
+    pub fn message(&self, webhook: &str, id: &str) -> Result<Option<Message>, OutboxError> {
+        let db = self.db();
         let mut statement = db.prepare_cached(BY_ID)?;
         statement.query_and_then([webhook, id], message)?.next().transpose()
     }
@@ -314,13 +344,13 @@ impl Outbox {
 
     pub fn queue_status(&self, webhook: &str) -> Result<QueueStatus, OutboxError> {
         let figures = "SELECT coalesce((SELECT cursor FROM webhooks WHERE id = ?1), 0),
-            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'waiting'),
-            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'given_up')";
+            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'pending'),
+            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'failed')";
         let db = self.db();
         let queue_status = db.query_row(figures, [webhook], |row| {
             let cursor = read_unsigned(row, 0)?;
-            let waiting = read_unsigned(row, 1)?;
-            Ok(QueueStatus { cursor, waiting, given_up: read_unsigned(row, 2)? })
+            let pending = read_unsigned(row, 1)?;
+            Ok(QueueStatus { cursor, pending, failed: read_unsigned(row, 2)? })
         });
         Ok(queue_status?)
     }
@@ -337,7 +367,7 @@ fn insert(db: &Connection, webhook: &str, message: &NewMessage) -> rusqlite::Res
     let mut statement = db.prepare_cached(
         "INSERT OR IGNORE INTO messages
             (webhook, id, kind, position, lane, body, delivery, attempts, next_at)
-         VALUES (?1, ?2, ?3, ?4, ?5, ?6, 'waiting', 0, 0)",
+         VALUES (?1, ?2, ?3, ?4, ?5, ?6, 'pending', 0, 0)",
     )?;
     statement.execute(params![webhook, id, kind, sql_integer(*position), lane, body])?;
     Ok(())
@@ -382,7 +412,7 @@ mod tests {
         let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
         let db = outbox.db();
         for (sql, index) in [
-            (NEXT_MESSAGE, "INDEX waiting"),
+            (NEXT_MESSAGE, "INDEX pending"),
             (PRUNE, "INDEX by_delivery"),
             (FIRST_WAITING_POSITION, "INDEX by_delivery"),
             (PAGE, "INDEX in_order"),

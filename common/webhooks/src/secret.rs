@@ -1,17 +1,43 @@
-//! A webhook's secrets, with which its messages are signed. They are read from the file for each message, so an
-//! operator can replace them without a restart.
+//! The secrets with which an endpoint's messages are signed.
 
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hmac::{Hmac, Mac as _};
+use rand::{RngCore as _, rngs::OsRng};
+use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use strongroom_secrets::read_secret_text;
-use zeroize::Zeroizing;
+use zeroize::{Zeroize as _, Zeroizing};
 
 const PREFIX: &str = "whsec_";
 /// While a secret is replaced, there are two. Messages then have a signature by each, and the receiver accepts either.
 const MAX_SECRETS: usize = 2;
+
+/// A secret that the server generated: `whsec_` and 32 random bytes in base64.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SigningSecret(String);
+
+impl SigningSecret {
+    /// Generates a secret with the operating system's random number generator.
+    pub fn generate() -> Self {
+        let mut bytes = Zeroizing::new([0; 32]);
+        OsRng.fill_bytes(bytes.as_mut());
+        Self(format!("{PREFIX}{}", STANDARD.encode(bytes.as_slice())))
+    }
+
+    /// Returns the secret as receivers configure it.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Drop for SigningSecret {
+    fn drop(&mut self) {
+        self.0.zeroize();
+    }
+}
 
 /// The newest first.
 pub struct Secrets(Vec<Zeroizing<Vec<u8>>>);
@@ -34,7 +60,10 @@ impl Secrets {
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+        Self::from_lines(text.lines().map(str::trim).filter(|line| !line.is_empty()))
+    }
+
+    pub(crate) fn from_lines<'a>(lines: impl Iterator<Item = &'a str>) -> Option<Self> {
         let secrets: Option<Vec<_>> = lines
             .map(|line| {
                 let bytes = Zeroizing::new(STANDARD.decode(line.strip_prefix(PREFIX)?).ok()?);

@@ -12,15 +12,14 @@ use axum::{
 };
 use futures::future::BoxFuture;
 use standardwebhooks::Webhook as Verifier;
-use strongroom_domain::{Timestamp, TransferId};
+use strongroom_domain::Timestamp;
 use strongroom_worker::{Log, Wake, Worker};
 use tempfile::TempDir;
 use tokio::sync::{Mutex, Notify, mpsc};
-use uuid::Uuid;
 
 use super::{
-    Announcement, Delivery, Endpoint, EndpointError, Outbox, Secrets, WebhookConfig, Webhooks,
-    endpoint::is_public, message::NewMessage,
+    ALERT_UPDATED, Announcement, Delivery, Endpoint, EndpointError, Outbox, REMINDER_DUE, Secrets,
+    WebhookConfig, Webhooks, endpoint::is_public, message::NewMessage,
 };
 
 /// A webhook's secret, and the one that replaces it.
@@ -94,7 +93,6 @@ impl Scene {
             url: format!("http://{}/hook", self.address),
             secret_file: self.directory.path().join("secret"),
             events: Vec::new(),
-            payload: false,
             allow_private: true,
             after: None,
             attempts: 3,
@@ -109,7 +107,7 @@ impl Scene {
 
     fn webhooks_with(&self, config: WebhookConfig) -> Webhooks {
         let outbox = Outbox::open(&self.directory.path().join("webhooks.db")).unwrap();
-        Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox)
+        Webhooks::new(Endpoint::all(&[config], &[ALERT_UPDATED, REMINDER_DUE]).unwrap(), outbox)
     }
 
     async fn next(&mut self) -> Came {
@@ -117,17 +115,14 @@ impl Scene {
     }
 }
 
-/// A reminder about this transfer. Messages about the same transfer are sent in order.
-fn reminder(number: u64, transfer: u128) -> NewMessage {
-    let transfer = TransferId(Uuid::from_u128(transfer));
-    Announcement {
-        id: format!("n{number}"),
-        kind: "reminder.approval_waits".to_owned(),
-        at: Timestamp::from_micros(1_795_367_880_000_000),
-        transfer: Some(transfer),
-        ids: vec![("proposal".to_owned(), format!("p{number}"))],
+fn message(number: u64, lane: u8) -> NewMessage {
+    NewMessage {
+        id: format!("msg_n{number}"),
+        kind: "deposit.updated".to_owned(),
+        position: 0,
+        lane: lane.to_string(),
+        body: format!(r#"{{"id":"p{number}"}}"#),
     }
-    .message()
 }
 
 fn header<'a>(came: &'a Came, name: &str) -> &'a str {
@@ -159,28 +154,22 @@ fn start(webhooks: &Webhooks) -> Worker {
 
 /// Waits until every message is delivered or given up.
 async fn settled(webhooks: &Webhooks) {
-    while webhooks.outbox().queue_status("erp").unwrap().waiting > 0 {
+    while webhooks.outbox().queue_status("erp").unwrap().pending > 0 {
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
     }
 }
 
 #[tokio::test]
-async fn a_message_verifies_by_the_standard_and_contains_only_ids() {
+async fn a_message_verifies_by_the_standard() {
     let mut scene = Scene::new([]).await;
     let webhooks = scene.webhooks();
-    webhooks.put("erp", reminder(1, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     let came = scene.next().await;
     Verifier::new(OLD).unwrap().verify(came.1.as_bytes(), &came.0).unwrap();
     assert!(Verifier::new(NEW).unwrap().verify(came.1.as_bytes(), &came.0).is_err());
     let changed = came.1.replace("p1", "p2");
     assert!(Verifier::new(OLD).unwrap().verify(changed.as_bytes(), &came.0).is_err());
-    let body: serde_json::Value = serde_json::from_str(&came.1).unwrap();
-    assert_eq!(body["type"], "reminder.approval_waits");
-    assert_eq!(body["timestamp"], "2026-11-22T17:18:00.000000Z");
-    let transaction = Uuid::from_u128(7).to_string();
-    let ids = serde_json::json!({ "proposal": "p1", "transaction": transaction });
-    assert_eq!(body["data"], serde_json::json!({ "ids": ids }));
     settled(&webhooks).await;
     drop(worker);
 }
@@ -194,7 +183,7 @@ async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
         [(1, format!("{NEW}\n{OLD}\n"), vec![NEW, OLD]), (2, NEW.to_owned(), vec![NEW])]
     {
         scene.write_secret(&file);
-        webhooks.put("erp", reminder(number, 7)).unwrap();
+        webhooks.put("erp", message(number, 7)).unwrap();
         let came = scene.next().await;
         for secret in [OLD, NEW] {
             let verified = Verifier::new(secret).unwrap().verify(came.1.as_bytes(), &came.0);
@@ -206,15 +195,15 @@ async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
+async fn a_lanes_messages_are_sent_in_order_and_others_do_not_wait() {
     let held = Arc::new(Notify::new());
     let mut scene = Scene::new([StubResponse::Never(Arc::clone(&held))]).await;
     let webhooks = scene.webhooks();
-    webhooks.put("erp", reminder(1, 7)).unwrap();
-    webhooks.put("erp", reminder(2, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
+    webhooks.put("erp", message(2, 7)).unwrap();
     let worker = start(&webhooks);
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
-    webhooks.put("erp", reminder(3, 8)).unwrap();
+    webhooks.put("erp", message(3, 8)).unwrap();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n3");
     held.notify_one();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n2");
@@ -228,13 +217,13 @@ async fn a_message_that_was_given_up_can_be_sent_again() {
     let responses = [500, 429, 404].map(StubResponse::Status);
     let mut scene = Scene::new(responses).await;
     let webhooks = scene.webhooks();
-    webhooks.put("erp", reminder(1, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     for _ in 0..3 {
         assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     }
     settled(&webhooks).await;
-    let listed = webhooks.outbox().list("erp", Some(Delivery::GivenUp), 0, 10).unwrap();
+    let listed = webhooks.outbox().list("erp", Some(Delivery::Failed), 0, 10).unwrap();
     assert_eq!((listed[0].attempts, listed[0].last.as_deref()), (3, Some("404")));
     assert!(webhooks.resend("erp", "msg_unknown").unwrap().is_none());
     assert!(webhooks.resend("erp", "msg_n1").unwrap().is_some());
@@ -250,8 +239,8 @@ async fn all_messages_that_a_receiver_rejects_share_one_alert() {
     let scene = Scene::new((0..100).map(|_| StubResponse::Status(500))).await;
     let config = WebhookConfig { attempts: 100, ..scene.config() };
     let webhooks = scene.webhooks_with(config);
-    webhooks.put("erp", reminder(1, 7)).unwrap();
-    webhooks.put("erp", reminder(2, 8)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
+    webhooks.put("erp", message(2, 8)).unwrap();
     let worker = start(&webhooks);
     while worker.handle().alerts().values().map(|open| open.items).sum::<usize>() < 2 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
@@ -267,12 +256,12 @@ async fn waiting_messages_are_sent_at_once_when_the_receiver_is_back() {
     let config = WebhookConfig { first_pause_ms: 3_600_000, ..scene.config() };
     let webhooks = scene.webhooks_with(config);
     let worker = start(&webhooks);
-    webhooks.put("erp", reminder(1, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     while webhooks.outbox().list("erp", None, 0, 10).unwrap()[0].attempts == 0 {
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
     }
-    webhooks.put("erp", reminder(2, 8)).unwrap();
+    webhooks.put("erp", message(2, 8)).unwrap();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n2");
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     settled(&webhooks).await;
@@ -285,7 +274,7 @@ async fn a_redirect_is_not_followed() {
     let elsewhere = format!("http://{}/hook?elsewhere", scene.address);
     scene.receiver.responses.lock().await.push_back(StubResponse::Redirect(elsewhere));
     let webhooks = scene.webhooks();
-    webhooks.put("erp", reminder(1, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     scene.next().await;
     // The next attempt uses the configured URL again.
@@ -301,8 +290,8 @@ async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
     let forever = Arc::new(Notify::new());
     let mut scene = Scene::new([StubResponse::Never(forever)]).await;
     let webhooks = scene.webhooks();
-    webhooks.put("erp", reminder(1, 7)).unwrap();
-    webhooks.put("erp", reminder(2, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
+    webhooks.put("erp", message(2, 7)).unwrap();
     let worker = start(&webhooks);
     let first = scene.next().await;
     // The receiver has the message, but the outbox doesn't know that, as after SIGKILL.
@@ -328,7 +317,7 @@ async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
     outbox.begin("erp", 3).unwrap();
     assert_eq!(outbox.delivered_up_to("erp").unwrap(), Some(3));
     // Two events of the same entry.
-    let messages = [1, 2].map(|number| NewMessage { position: 5, ..reminder(number, 7) });
+    let messages = [1, 2].map(|number| NewMessage { position: 5, ..message(number, 7) });
     outbox.advance("erp", &messages, 6).unwrap();
     for (place, delivered) in [(1, 4), (2, 6)] {
         assert_eq!(outbox.delivered_up_to("erp").unwrap(), Some(4));
@@ -342,20 +331,30 @@ async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
     let mut scene = Scene::new([]).await;
     let config = WebhookConfig { events: vec!["reminder.*".to_owned()], ..scene.config() };
     let webhooks = scene.webhooks_with(config);
-    let say = |id: &str, kind: &str| {
-        let id = id.to_owned();
-        let kind = kind.to_owned();
-        let at = Timestamp::from_micros(1);
-        webhooks.announce(&Announcement { id, kind, at, transfer: None, ids: Vec::new() })
+    let announce = |kind| {
+        let (key, at) = ("a".to_owned(), Timestamp::from_micros(1));
+        webhooks.announce(&Announcement { key, kind, at, data: serde_json::json!({}) }).unwrap();
     };
-    say("a", "reminder.approval_waits").unwrap();
-    say("a", "reminder.approval_waits").unwrap();
-    say("b", "transfer.confirmed").unwrap();
+    [REMINDER_DUE, REMINDER_DUE, ALERT_UPDATED].into_iter().for_each(announce);
     let worker = start(&webhooks);
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_a");
+    let came = scene.next().await;
+    let event: serde_json::Value = serde_json::from_str(&came.1).unwrap();
+    assert_eq!([&event["type"], &event["id"]], [REMINDER_DUE, header(&came, "webhook-id")]);
     settled(&webhooks).await;
     assert_eq!(webhooks.outbox().list("erp", None, 0, 10).unwrap().len(), 1);
     drop(worker);
+}
+
+#[tokio::test]
+async fn reminders_are_opt_in_and_an_unknown_event_type_is_refused() {
+    let scene = Scene::new([]).await;
+    let subscribed =
+        |pattern: &str| WebhookConfig { events: vec![pattern.to_owned()], ..scene.config() };
+    for config in [scene.config(), subscribed("*")] {
+        assert!(config.wants(ALERT_UPDATED) && !config.wants(REMINDER_DUE));
+    }
+    let refused = Endpoint::all(&[subscribed("alert.opened")], &[ALERT_UPDATED]);
+    assert!(matches!(refused, Err(EndpointError::Events { .. })));
 }
 
 #[tokio::test]
@@ -363,7 +362,7 @@ async fn a_private_address_is_refused_unless_it_is_configured() {
     let scene = Scene::new([]).await;
     let open = |url: &str, allow_private| {
         let url = url.to_owned();
-        Endpoint::all(&[WebhookConfig { url, allow_private, ..scene.config() }])
+        Endpoint::all(&[WebhookConfig { url, allow_private, ..scene.config() }], &[])
     };
     for url in [
         "http://example.com/hook",
@@ -393,7 +392,7 @@ async fn a_private_address_is_refused_unless_it_is_configured() {
         ..scene.config()
     };
     let webhooks = scene.webhooks_with(config);
-    webhooks.put("erp", reminder(1, 7)).unwrap();
+    webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     settled(&webhooks).await;
     let listed = webhooks.outbox().list("erp", None, 0, 10).unwrap();
@@ -460,7 +459,7 @@ fn the_documented_events_and_their_fields_exist() {
     let read = |path: &str| {
         std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).expect(path)
     };
-    let document = read("docs/integrate/webhooks.md");
+    let document = read("docs/audit/log-feed.md");
     let (_, table) = document.split_once("| event | fields | meaning |\n|---|---|---|\n").unwrap();
     for row in table.lines().take_while(|line| line.starts_with('|')) {
         let cells: Vec<_> = row.split('|').collect();

@@ -11,7 +11,7 @@ use strongroom_rpc::{NodeConfig, NodeConfigErrorKind, NodePool};
 use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
-    Endpoint, Outbox, Webhooks,
+    ALERT_UPDATED, Endpoint, Outbox, Webhooks,
     alerts::{Alert, AlertBoard},
 };
 use strongroom_worker::Worker;
@@ -87,7 +87,7 @@ impl<'a> LogWatch<'a> {
         let nodes = node_clients(config)?;
         make_private_directory(&config.data)?;
         let data = config.data.clone();
-        let sealer = if Endpoint::all(&config.webhooks)?.is_empty() {
+        let sealer = if Endpoint::all(&config.webhooks, &[ALERT_UPDATED])?.is_empty() {
             None
         } else {
             Some(Arc::new(Sealer::open_or_create(&data.join(ALERTS_DIRECTORY), passphrase)?))
@@ -162,7 +162,8 @@ impl<'a> LogWatch<'a> {
         let directory = self.config.data.join(ALERTS_DIRECTORY);
         let state = ServerState::in_directory(&directory, Arc::clone(sealer)).await?;
         let outbox = Outbox::open(&directory.join("webhooks.db"))?;
-        let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox);
+        let webhooks =
+            Webhooks::new(Endpoint::all(&self.config.webhooks, &[ALERT_UPDATED])?, outbox);
         webhooks.start_without_events(worker);
         let board = AlertBoard::open(worker.handle(), webhooks.clone(), state).await;
         Ok((webhooks, board))
@@ -188,7 +189,7 @@ impl<'a> LogWatch<'a> {
         let (webhooks, board) = self.start_webhooks(sealer, &mut worker).await?;
         board.raise(alert).await?;
         for endpoint in webhooks.endpoints() {
-            while webhooks.outbox().queue_status(endpoint.name())?.waiting > 0 {
+            while webhooks.outbox().queue_status(&endpoint.id)?.pending > 0 {
                 sleep(DELIVERY_POLL_INTERVAL).await;
             }
         }

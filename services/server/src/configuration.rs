@@ -13,7 +13,6 @@ use strongroom_rpc::{NodeConfigError, NodeConfigErrorKind};
 use strongroom_secrets::read_secret;
 use strongroom_store::{LogLocation, PostgresLog};
 use strongroom_transport::TlsKey;
-use strongroom_webhooks::Endpoint;
 
 use crate::{ServeError, data_directory::DataDirectory, jobs, prices, witness::HttpWitness};
 
@@ -24,7 +23,7 @@ pub fn check_configuration(config: &Config) -> Result<(), ServeError> {
     directory.check_room()?;
     let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
     let (tls, _) = directory.keys_with_sealer(&sealer)?;
-    Endpoint::all(&config.webhooks)?;
+    config.webhooks.open_endpoints()?;
     check_parts(config, &tls)
 }
 

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
+    application::outbox,
     config::{Config, SectionConfig, SignerConfig, Timing},
     controls::Controls,
     mail::{Mailer, PageOrigins},
@@ -36,13 +37,15 @@ use strongroom_rpc::NodeConfig;
 use strongroom_service::state::ServerState;
 use strongroom_store::BoxFuture;
 use strongroom_transport::{TlsKey, connecting};
-use strongroom_webhooks::{Announcement, Webhooks, alerts::AlertBoard};
+use strongroom_webhooks::{
+    Announcement, Endpoint, Outbox, REMINDER_DUE, Webhooks, alerts::AlertBoard, derive_id,
+};
 use tokio::time::Instant;
 
 use crate::{
     ServeError,
     checkpoints::{self, Publishing},
-    data_directory::OpenLogKeys,
+    data_directory::{DataDirectory, OpenLogKeys},
     prices,
     rejections::Rejections,
     replicas::Replicas,
@@ -208,18 +211,37 @@ impl ReadModel for ProjectionReadModel {
     }
 }
 
+/// Opens the outbox for the configured `endpoints` and those that were created through the API. No job may have
+/// appended to the log yet, because a rollback is recognized by the log's length.
+pub(super) async fn open_webhooks(
+    config: &Config,
+    endpoints: Vec<Endpoint>,
+    directory: &DataDirectory,
+    state: &ServerState,
+    bus: &Bus,
+) -> Result<Webhooks, ServeError> {
+    let webhooks = Webhooks::new(endpoints, Outbox::open(&directory.webhooks())?);
+    let head = bus.log().head().position.get();
+    outbox::rewind_after_rollback::<ServeError>(&webhooks, state, head).await?;
+    outbox::load_endpoints(&webhooks, state, &config.webhooks.allowed_origins).await?;
+    Ok(webhooks)
+}
+
 /// Returns the function that sends a reminder to the webhooks.
 pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
     let webhooks = webhooks.clone();
     Box::new(move |reminder| {
-        let (kind, transfer, ids) = match reminder.pending {
-            Pending::Proposal(id) => {
-                ("reminder.proposal_expires", None, vec![("proposal".to_owned(), id.to_string())])
-            }
-            Pending::TimeLock(id) => ("reminder.time_lock_ends", Some(id), Vec::new()),
+        let (deadline, approval, transaction) = match reminder.pending {
+            Pending::Proposal(id) => ("approval_expires", Some(id), None),
+            Pending::TimeLock(id) => ("time_lock_ends", None, Some(id)),
         };
-        let kind = format!("{kind}.{}", reminder.milestone.name());
-        let announcement = Announcement { id: reminder.id(), kind, at: reminder.at, transfer, ids };
+        let key = reminder.id();
+        let data = serde_json::json!({
+            "id": derive_id(&["reminder", &key]), "object": "reminder", "deadline": deadline,
+            "milestone": reminder.milestone.name(), "approval_id": approval,
+            "transaction_id": transaction, "created_at": reminder.at,
+        });
+        let announcement = Announcement { key, kind: REMINDER_DUE, at: reminder.at, data };
         let sent = webhooks.announce(&announcement);
         sent.map_err(StepError::unavailable)
     })

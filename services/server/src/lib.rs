@@ -51,7 +51,7 @@ pub use monitor::Monitor;
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
-    application::{Application, ApplicationParts},
+    application::{Application, ApplicationParts, outbox},
     authorization::{Authorization, AuthorizationConfig},
     config::Config,
     rest::operations,
@@ -67,7 +67,7 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_store::{AppendLog, Position};
-use strongroom_webhooks::{Endpoint, Outbox, Webhooks, alerts::AlertBoard};
+use strongroom_webhooks::alerts::AlertBoard;
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -140,7 +140,7 @@ impl Server {
         sealer: Arc<Sealer>,
         clock: Clock,
     ) -> Result<Self, ServeError> {
-        let endpoints = Endpoint::all(&config.webhooks)?;
+        let endpoints = config.webhooks.open_endpoints()?;
         let directory = DataDirectory::open(&config.data)?;
         let (tls, keys) = directory.keys_with_sealer(&sealer)?;
         configuration::check_parts(&config, &tls)?;
@@ -163,11 +163,13 @@ impl Server {
         bus.read(|state| keys.check(state))?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
+        projections.check_history(bus.log().as_ref()).await?;
         let tasks = follow_log(projections.clone(), &bus);
         let file = CheckpointFile(directory.checkpoint());
         // Fails if the log lacks entries that were published. No job runs yet that could append to such a log.
         let checkpoint_cache = checkpoints::load_checkpoint_cache(&bus, &file).await?;
         recovery::require_complete_log(&config, &bus, &tls, &checkpoint_cache).await?;
+        let webhooks = jobs::open_webhooks(&config, endpoints, &directory, &state, &bus).await?;
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
         let governance_bus = bus.clone();
         let parts = SignInParts {
@@ -186,9 +188,7 @@ impl Server {
         worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
         worker.start(CopiedPasskeys(Arc::clone(&sign_in)));
-        let outbox = Outbox::open(&directory.webhooks())?;
-        let webhooks = Webhooks::new(endpoints, outbox);
-        strongroom_api::webhooks::start(&webhooks, &state, &bus, &projections, &mut worker);
+        outbox::start(&webhooks, &state, &bus, &projections, &mut worker);
         let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
         worker.start(alerts.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
@@ -198,6 +198,7 @@ impl Server {
             projections,
             authorization: authorization(&config),
             webhooks,
+            webhook_origins: config.webhooks.allowed_origins.clone(),
             alerts,
             worker: worker.handle(),
             signers,

@@ -12,13 +12,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
+use strongroom_api::application::outbox;
 use strongroom_chains::bitcoin::{Chain, Destination};
 use strongroom_commands::deadlines::Deadlines;
 use strongroom_commands::prices::{self, QuoteSource};
 use strongroom_commands::reconciliation::{
     CountLedger, Counters, LastComparison, ReadModel, Reconciliation, counters,
 };
-use strongroom_commands::worker::Worker;
+use strongroom_commands::worker::{StepError, Worker};
 use strongroom_commands::{Bus, PortError, reasons};
 use strongroom_commands_testkit::{
     BusExt as _, participants, simulated_signers, withdrawal_policy,
@@ -29,17 +30,17 @@ use strongroom_domain::policy::Cleared;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
 use strongroom_domain::screening::ScreeningCheck;
-use strongroom_domain::{Amount, Bytes, Network, RecordedEntry, State, UserId, approval_message};
+use strongroom_domain::{Amount, Bytes, Network, State, UserId, approval_message};
 use strongroom_domain_testkit::genesis::rule;
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
-use strongroom_projections::Projections;
+use strongroom_projections::{ObjectEvent, Projections};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::ServerState;
 use strongroom_store::{BoxFuture, LogLocation, ReadLog as _, StoreOptions};
 use strongroom_webhooks::alerts::AlertBoard;
-use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
+use strongroom_webhooks::{ALERT_UPDATED, Endpoint, Outbox, WebhookConfig, Webhooks};
 
 /// Opens a bus on an empty log, and initializes it with simulated signers.
 pub(crate) async fn initialize(log: &FaultyLog) -> Bus {
@@ -174,7 +175,6 @@ impl Receiver {
             url: format!("http://{address}/"),
             secret_file,
             events: events.iter().map(|event| (*event).to_owned()).collect(),
-            payload: false,
             allow_private: true,
             after: Some(0),
             attempts: 28,
@@ -202,50 +202,55 @@ impl Receiver {
         worker: &mut Worker,
     ) -> Webhooks {
         let outbox = Outbox::open(&self.directory.path().join(outbox)).unwrap();
-        let endpoints = Endpoint::all(std::slice::from_ref(config)).unwrap();
+        let endpoints = Endpoint::all(std::slice::from_ref(config), &[ALERT_UPDATED]).unwrap();
         let webhooks = Webhooks::new(endpoints, outbox);
-        strongroom_api::webhooks::start(&webhooks, &self.state, bus, &self.projections, worker);
+        outbox::start(&webhooks, &self.state, bus, &self.projections, worker);
         webhooks
+    }
+
+    /// Returns the places of all events after this entry.
+    async fn places_after(&self, log: &FaultyLog, position: Position) -> Vec<Place> {
+        let head = log.head().position.get();
+        // The projections are written on a thread of their own, which takes no simulated time.
+        let deadline = || tokio::time::Instant::now() + Duration::from_millis(1);
+        while self.projections.wait_for(head, deadline()).await.is_err() {
+            super::advance(Duration::from_millis(1)).await;
+        }
+        let events =
+            self.projections.view(|view| view.events_between(position.get(), head, |_| true));
+        let place = |ObjectEvent { event, .. }| (event.position(), event.text("event").to_owned());
+        events.unwrap().into_iter().map(place).collect()
     }
 }
 
-/// The position of an event's entry, and the event's number in it.
-type Place = (u64, usize);
+/// The position of an event's entry, and the event's ID.
+type Place = (u64, String);
 
-/// The event that a message is about. Its id ends with the event's place.
-fn place(headers: &str) -> Place {
-    let id = headers.lines().find_map(|line| line.strip_prefix("webhook-id: ")).unwrap();
-    let mut parts = id.rsplit('_');
-    let number = parts.next().unwrap().parse().unwrap();
-    (parts.next().unwrap().parse().unwrap(), number)
-}
-
-/// The places of all events after this entry.
-async fn places_after(log: &FaultyLog, position: Position) -> Vec<Place> {
-    let entries = log.entries_after(position).await;
-    let events = entries.iter().flat_map(RecordedEntry::each);
-    events.map(|logged| (logged.head.position.get(), logged.number)).collect()
+fn place(event: &Value) -> Place {
+    (event["log_position"].as_u64().unwrap(), event["id"].as_str().unwrap().to_owned())
 }
 
 /// All events of a log, for one receiver.
 pub(crate) struct WebhookEvents {
     receiver: Receiver,
-    /// The events that came, by the ids that they are about.
+    /// The events that came, by the ID of their object.
     events: Arc<Mutex<BTreeMap<String, Vec<Place>>>>,
     expected: usize,
 }
 
 impl Scenario for WebhookEvents {
     async fn prepare(log: &FaultyLog) -> Self {
-        propose(&initialize(log).await, [3_600; 2]).await;
+        // Its wallet, accounts and deposit each have one or more events.
+        initialize(log).await.funded_wallet(LITECOIN, &[70_000]).await;
         let events: Arc<Mutex<BTreeMap<String, Vec<Place>>>> = Arc::default();
         let places = Arc::clone(&events);
-        let note = move |headers: &str, message: &Value| {
-            let about = message["data"]["ids"].to_string();
-            places.lock().unwrap().entry(about).or_default().push(place(headers));
+        let note = move |_: &str, message: &Value| {
+            let about = message["data"]["id"].to_string();
+            places.lock().unwrap().entry(about).or_default().push(place(message));
         };
         let receiver = Receiver::start(log, &[], note).await;
-        Self { receiver, events, expected: places_after(log, Position::START).await.len() }
+        let expected = receiver.places_after(log, Position::START).await.len();
+        Self { receiver, events, expected }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
@@ -254,12 +259,12 @@ impl Scenario for WebhookEvents {
 
     fn is_complete(&self, _: &Bus) -> bool {
         let events = self.events.lock().unwrap();
-        let distinct: BTreeSet<Place> = events.values().flatten().copied().collect();
+        let distinct: BTreeSet<Place> = events.values().flatten().cloned().collect();
         distinct.len() == self.expected
     }
 
     async fn check(&self, _: &FaultyLog) {
-        // A message can come again if its response was lost, but only before the next one about the same ids.
+        // A message can come again if its response was lost, but only before the next one about the same object.
         for (about, places) in &*self.events.lock().unwrap() {
             let mut distinct = places.clone();
             distinct.dedup();
@@ -276,7 +281,7 @@ fn a_server_that_takes_over_sends_the_messages_that_wait() {
         let bus = &initialize(&log).await;
         let events: Arc<Mutex<Vec<Place>>> = Arc::default();
         let places = Arc::clone(&events);
-        let note = move |headers: &str, _: &Value| places.lock().unwrap().push(place(headers));
+        let note = move |_: &str, event: &Value| places.lock().unwrap().push(place(event));
         let mut receiver = Receiver::start(&log, &[], note).await;
         receiver.config.after = None;
         let away =
@@ -288,15 +293,15 @@ fn a_server_that_takes_over_sends_the_messages_that_wait() {
         let is_ready = || webhooks.outbox().queue_status("erp").unwrap().cursor == start.get();
         super::until(&"first", &first.handle(), is_ready).await;
         propose(bus, [3_600; 2]).await;
-        let proposed = u64::try_from(places_after(&log, start).await.len()).unwrap();
-        let waits = || webhooks.outbox().queue_status("erp").unwrap().waiting == proposed;
+        let proposed = u64::try_from(receiver.places_after(&log, start).await.len()).unwrap();
+        let waits = || webhooks.outbox().queue_status("erp").unwrap().pending == proposed;
         super::until(&"first", &first.handle(), waits).await;
         first.stop().await;
         propose(bus, [3_600; 2]).await;
 
         let mut second = Worker::new(bus);
         receiver.subscribe_on("second.db", &receiver.config, bus, &mut second);
-        let expected = places_after(&log, start).await;
+        let expected = receiver.places_after(&log, start).await;
         let has_all = || events.lock().unwrap().len() >= expected.len();
         super::until(&"second", &second.handle(), has_all).await;
         // The state is written on a thread of its own, which can take any number of simulated seconds.
@@ -317,10 +322,40 @@ fn a_server_that_takes_over_sends_the_messages_that_wait() {
         // What waited on the first server isn't sent again.
         let mut first_again = Worker::new(bus);
         let webhooks = receiver.subscribe_on("first.db", &receiver.config, bus, &mut first_again);
-        let is_empty = || webhooks.outbox().queue_status("erp").unwrap().waiting == 0;
+        let is_empty = || webhooks.outbox().queue_status("erp").unwrap().pending == 0;
         super::until(&"first again", &first_again.handle(), is_empty).await;
         first_again.stop().await;
         assert_eq!(*events.lock().unwrap(), []);
+    });
+}
+
+/// The stored positions are those of a longer log, as after a rollback.
+#[test]
+fn the_entries_that_replace_lost_ones_are_not_skipped() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = &initialize(&log).await;
+        let events: Arc<Mutex<BTreeSet<Place>>> = Arc::default();
+        let places = Arc::clone(&events);
+        let note = move |_: &str, event: &Value| _ = places.lock().unwrap().insert(place(event));
+        let receiver = Receiver::start(&log, &[], note).await;
+        receiver.state.put("webhook/erp", &1_000).await.unwrap();
+        let file = Outbox::open(&receiver.directory.path().join("webhooks.db")).unwrap();
+        let stale = Webhooks::new(Vec::new(), file);
+        stale.outbox().begin("erp", 1_000).unwrap();
+        let start = log.head().position;
+        outbox::rewind_after_rollback::<StepError>(&stale, &receiver.state, start.get())
+            .await
+            .unwrap();
+
+        let mut worker = Worker::new(bus);
+        receiver.subscribe(bus, &mut worker);
+        propose(bus, [3_600; 2]).await;
+        let expected = BTreeSet::from_iter(receiver.places_after(&log, start).await);
+        assert!(!expected.is_empty());
+        super::until(&"rolled back", &worker.handle(), || *events.lock().unwrap() == expected)
+            .await;
+        worker.stop().await;
     });
 }
 
@@ -366,12 +401,12 @@ impl Scenario for Discrepancies {
         let ids = Arc::clone(&alerts);
         let receive = move |headers: &str, message: &Value| {
             let id = headers.lines().find_map(|line| line.strip_prefix("webhook-id: "));
-            let subject = message["data"]["ids"]["subject"].as_str().unwrap();
-            if subject.starts_with("discrepancy") {
+            let subject = message["data"]["subject"].as_str().unwrap();
+            if subject.starts_with("discrepancy") && message["data"]["state"] == "open" {
                 ids.lock().unwrap().insert(id.unwrap().to_owned());
             }
         };
-        let receiver = Receiver::start(log, &["alert.opened"], receive).await;
+        let receiver = Receiver::start(log, &[ALERT_UPDATED], receive).await;
         let owner = INITIATOR;
         let faults = Arc::clone(&log.faults);
         Self { node, owner, receiver, alerts, faults }
@@ -510,7 +545,17 @@ fn a_balance_deposit_without_attestations_is_renewed() {
         bus.funded_wallet(ETHEREUM, &[]).await;
         let node = node_with_balance(&log, || 700).await;
         let (worker, _) = compare_on(ETHEREUM, INITIATOR, &log, &bus, &node);
-        for renewals in [0, 1] {
+        for (event, renewals) in [("deposit.seen", 0), ("deposit.seen_again", 1)] {
+            // The node responds in real time, which can be any number of simulated seconds.
+            let started = std::time::Instant::now();
+            while !log.types_after(Position::START).await.contains(&event) {
+                assert!(
+                    started.elapsed() < Duration::from_mins(2),
+                    "{:?}",
+                    worker.handle().all_waiting()
+                );
+                super::advance(super::STEP).await;
+            }
             let later = clock().plus_seconds(60);
             super::until(&"some comparisons", &worker.handle(), || clock() > later).await;
             log.assert_counts(&[("deposit.seen", 1), ("deposit.seen_again", renewals)]).await;

@@ -131,12 +131,12 @@ fn alerts(config: &Config) -> Result<String> {
     if config.mail.is_some() {
         return Ok("they are sent by e-mail".to_owned());
     }
-    let mut webhooks = config.webhooks.iter();
-    if webhooks.any(|webhook| webhook.wants("alert.opened")) {
+    let mut webhooks = config.webhooks.endpoints.iter();
+    if webhooks.any(|webhook| webhook.wants(strongroom_webhooks::ALERT_UPDATED)) {
         return Ok("they are sent to a webhook".to_owned());
     }
     bail!(
-        "the server notifies no one of a shortfall: add [mail] or a webhook for `alert.*`, unless \
+        "the server notifies no one of a shortfall: add [mail] or a webhook for `alert.updated`, unless \
          Prometheus pages you (docs/operate/monitoring.md)"
     )
 }

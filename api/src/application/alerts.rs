@@ -1,0 +1,75 @@
+//! Alerts: problems that only a human can resolve.
+
+use strongroom_domain::{SignerId, labels::LabelTarget};
+use strongroom_webhooks::alerts::Alert;
+
+use super::{Application, Operation, ReasonPresenter, operation::get, views};
+use crate::authorization::{LoadShedding, OPERATORS};
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    vec![
+        get("read_alerts", "/api/v1/alerts", |application, call| async move {
+            Ok(application.alerts(&application.presenter(&call.caller).await))
+        })
+        .says("Returns everything that only a human can resolve, oldest first.", "")
+        .roles(OPERATORS)
+        .under_load(LoadShedding::BeforeOthers)
+        .pages(&["/security"])
+        .list_of::<views::Alert>(),
+    ]
+}
+
+impl Application {
+    /// Returns all open alerts, oldest first.
+    pub fn alerts(&self, presenter: &ReasonPresenter) -> Vec<views::Alert> {
+        let alerts = self.0.parts.alerts.list().into_iter().map(|alert| {
+            // A subject can name several signers, a signer with a key, or a signer as a witness.
+            let words = alert.subject.split([' ', ',', '/']);
+            let labels: Vec<_> =
+                words.filter_map(|word| self.signer_label(word.parse().ok()?)).collect();
+            let label = (!labels.is_empty()).then(|| labels.join(", "));
+            alert_view(presenter, alert, label)
+        });
+        alerts.collect()
+    }
+
+    /// Returns the number of open alerts.
+    pub fn alert_count(&self) -> usize {
+        self.0.parts.alerts.list().len()
+    }
+
+    pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {
+        self.bus()
+            .read(|state| state.labels.get(LabelTarget::Signer(signer)).map(ToString::to_string))
+    }
+}
+
+fn alert_view(
+    presenter: &ReasonPresenter,
+    mut alert: Alert,
+    label: Option<String>,
+) -> views::Alert {
+    let id = alert.id();
+    let items = u64::try_from(alert.items).unwrap_or(u64::MAX);
+    // An alert from before a restart carries a text that was rendered with all labels. Drop that
+    // text unless the caller may read them.
+    if !presenter.may_read_labels(&alert.reason) {
+        alert = Alert::new(&alert.job, &alert.subject, alert.reason, alert.since, alert.role);
+    }
+    let (reason, action) = presenter.render(&alert.reason, |renderer| {
+        let view = views::Reason::new(renderer, &alert.reason);
+        (views::Reason { message: alert.summary(renderer), ..view }, alert.action(renderer))
+    });
+    views::Alert {
+        id,
+        object: "alert",
+        state: "open",
+        job: alert.job,
+        subject: alert.subject,
+        role: alert.role.name().to_owned(),
+        created_at: alert.since.to_string(),
+        updated_at: alert.since.to_string(),
+        unverified: views::AlertDetails { label, reason, action, items },
+    }
+}

@@ -48,7 +48,7 @@ impl AccountCommand {
     pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let Self::Create { asset, client, kind, label, client_label } = self;
         let request = json!({
-            "asset": asset, "client": client, "kind": kind.get(), "label": label,
+            "asset": asset, "client_id": client, "kind": kind.get(), "label": label,
             "client_label": client_label,
         });
         stdout.json(&config.post("/accounts", &request)?)

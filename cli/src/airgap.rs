@@ -135,8 +135,8 @@ impl AirgapExport {
         let failed = |error| cant_write(path, error);
         medium.write_due_checkpoints().map_err(failed)?;
         while !medium.due.is_empty() {
-            let page =
-                server_client.get(&format!("/events?limit=500&after={}", medium.position)).await?;
+            let entries = format!("/log/entries?limit=500&after={}", medium.position);
+            let page = server_client.get(&entries).await?;
             let items: Vec<Value> = field(&page, "/items")?;
             ensure!(!items.is_empty(), "the server's log ends before its last checkpoint");
             for item in items {

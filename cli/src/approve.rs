@@ -90,13 +90,15 @@ pub struct CheckedApprovalMessage {
 
 impl CheckedApprovalMessage {
     pub async fn read(server: &ServerClient, proposal: ProposalId, vote: Vote) -> Result<Self> {
-        let response = server.get(&format!("/approvals/{proposal}?vote={}", word(vote))).await?;
+        let path = format!("/approvals/{proposal}");
+        let response = server.get(&format!("{path}/message?vote={}", word(vote))).await?;
         let field = |name: &str| response.get(name).and_then(Value::as_str);
         let malformed = || not_signed("the server sent neither an approval message nor a proposal");
-        let Some(text) = field("approval_message") else {
-            return Err(nothing_to_sign(&response).unwrap_or_else(malformed));
+        let Some(text) = field("message") else {
+            let approval = server.get(&path).await?;
+            return Err(nothing_to_sign(&approval).unwrap_or_else(malformed));
         };
-        let approver = field("approver").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
+        let approver = field("approver_id").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
         check(text, proposal, approver, vote == Vote::Reject)?;
         Ok(Self { proposal, vote, text: text.to_owned() })
     }
@@ -129,19 +131,19 @@ impl CheckedApprovalMessage {
     }
 }
 
-/// Returns the message of an API object's `reason`, made safe for the terminal.
-pub(crate) fn reason_message(object: &Value) -> Option<String> {
-    object.pointer("/reason/message")?.as_str().map(printable)
+/// Returns the message of the reason in an API object's `field`, made safe for the terminal.
+pub(crate) fn reason_message(object: &Value, field: &str) -> Option<String> {
+    object.get(field)?.get("message")?.as_str().map(printable)
 }
 
 /// Explains from the proposal's state why it has no approval message.
-fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
-    let proposal = response.get("proposal")?;
-    let field = |name: &str| proposal.get(name).and_then(Value::as_str).map(printable);
+fn nothing_to_sign(approval: &Value) -> Option<anyhow::Error> {
+    let field = |name: &str| approval.get(name).and_then(Value::as_str).map(printable);
     let state = field("state")?;
     let expires = field("expires_at")?;
-    let reason = reason_message(proposal).map(|reason| format!(" ({reason})")).unwrap_or_default();
-    let reason = if state == "open" {
+    let failure = reason_message(approval, "failure");
+    let reason = failure.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let reason = if state == "pending" {
         format!("the proposal is open until {expires}, but this user can't vote on it")
     } else {
         format!("the proposal is {state}{reason}, it was open until {expires}: nothing to sign")

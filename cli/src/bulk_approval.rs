@@ -66,7 +66,8 @@ pub(crate) fn left_out_lines(response: &Value) -> String {
     let proposals = response.get("left_out").and_then(Value::as_array).into_iter().flatten();
     let lines = proposals.map(|left_out| {
         let proposal = printable(left_out.get("proposal").and_then(Value::as_str).unwrap_or(""));
-        format!("Left out: {proposal}: {}\n", reason_message(left_out).unwrap_or_default())
+        let reason = reason_message(left_out, "reason").unwrap_or_default();
+        format!("Left out: {proposal}: {reason}\n")
     });
     lines.collect::<Vec<_>>().concat()
 }

@@ -70,7 +70,7 @@ impl LightningCommand {
             }
             Self::Return { wallet, account, to, amount, max_fee } => {
                 let account_details = config.get(&format!("/accounts/{account}"))?;
-                let asset = account_details.pointer("/account/asset");
+                let asset = account_details.get("asset");
                 let request = json!({
                     "external_id": format!("cli-{}", uuid::Uuid::now_v7()),
                     "account_id": account, "wallet_id": wallet, "asset": asset,

@@ -56,7 +56,11 @@ impl WalletNew {
             let request = json!({
                 "network": network, "threshold": self.threshold, "participants": participants,
             });
-            let proposed: ProposedWallet = field(&server.post("/wallets", &request).await?, "")?;
+            let created = server.post("/wallets", &request).await?;
+            let proposed = ProposedWallet {
+                wallet: field(&created, "/id")?,
+                proposal: field(&created, "/approval_id")?,
+            };
             write_durably(&file, &serde_json::to_vec(&proposed)?, IfExists::Keep)?;
         }
         let ProposedWallet { wallet, proposal } = read_json(&file)?;
@@ -64,7 +68,7 @@ impl WalletNew {
         wait_until_active(&server, wallet, &file).await?;
         // After an interruption, at worst an empty account is left over.
         let request = json!({ "asset": network.native_asset(), "kind": self.kind.get() });
-        let account: AccountId = field(&server.post("/accounts", &request).await?, "/account")?;
+        let account: AccountId = field(&server.post("/accounts", &request).await?, "/id")?;
         let request = json!({ "account_id": account });
         let given = server.post(&format!("/wallets/{wallet}/addresses"), &request).await?;
         let address: Address = field(&given, "/address")?;
@@ -77,9 +81,9 @@ impl WalletNew {
 async fn wait_until_active(server: &ServerClient, wallet: WalletId, file: &Path) -> Result<()> {
     loop {
         let response = server.get(&format!("/wallets/{wallet}")).await?;
-        let state: String = field(&response, "/wallet/state")?;
+        let state: String = field(&response, "/state")?;
         match state.as_str() {
-            "active" => return Ok(()),
+            "active" | "retired" => return Ok(()),
             "pending_approval" | "generating" => tokio::time::sleep(POLL_INTERVAL).await,
             _ => {
                 forget(file)?;
@@ -121,7 +125,7 @@ impl WalletPay {
     ) -> Result<()> {
         let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
-        let asset: Asset = field(&account, "/account/asset")?;
+        let asset: Asset = field(&account, "/asset")?;
         // A withdrawal of coins needs no right to read the policy.
         let (decimals, call) = if asset.is_native() && self.call.is_none() {
             (asset.network().decimals(), None)
@@ -137,7 +141,8 @@ impl WalletPay {
         });
         let response = server.post("/transactions", &request).await?;
         // If compliance must clear the withdrawal first, there is no proposal yet.
-        if let Ok(proposal) = field(&response, "/proposal") {
+        if response.get("state").is_some_and(|state| state == "pending_approval") {
+            let proposal = field(&response, "/approval_id")?;
             stdout.text(&ask_to_approve(proposal))?;
         }
         stdout.json(&response)

@@ -151,7 +151,7 @@ impl Propose {
             let next = u32::try_from(version.saturating_add(1)).unwrap_or(u32::MAX);
             let proposed = read_policy(&self.policy, next)?;
             let request = json!({ "subject": { "policy_change": proposed } });
-            server_client.post("/proposals", &request).await
+            server_client.post("/approvals", &request).await
         });
         stdout.json(&response?)
     }

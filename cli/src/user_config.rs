@@ -114,7 +114,7 @@ impl UserConfigFile {
 
     /// Asks a quorum to decide about a subject.
     pub fn propose(&self, subject: &Value) -> Result<Value> {
-        self.post("/proposals", &json!({ "subject": subject }))
+        self.post("/approvals", &json!({ "subject": subject }))
     }
 }
 

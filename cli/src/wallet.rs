@@ -90,12 +90,12 @@ impl WalletCommand {
             Self::RotateAll(rotation) => wait_for(rotation.request(config, stdout)),
             Self::Extend { wallet, network } => {
                 let subject = json!({ "extend_wallet": { "wallet": wallet, "network": network } });
-                let proposal: Value = field(&config.propose(&subject)?, "/proposal")?;
+                let proposal: Value = field(&config.propose(&subject)?, "/id")?;
                 stdout.json(&json!({ "proposal": proposal, "sibling": wallet.sibling(*network) }))
             }
             Self::Mirror { wallet, address, account } => {
                 let path = format!("/wallets/{wallet}/mirrored-addresses");
-                let request = json!({ "address": address, "account": account });
+                let request = json!({ "address": address, "account_id": account });
                 stdout.json(&config.post(&path, &request)?)
             }
             Self::Descriptor { wallet } => {
@@ -127,7 +127,7 @@ impl RotateAll {
         let mut refused = 0_usize;
         for rotation in wallets.iter().filter_map(|wallet| planned.get(wallet)) {
             let wallet = rotation.wallet;
-            match server.post("/proposals", &json!({ "subject": { "rotate": rotation } })).await {
+            match server.post("/approvals", &json!({ "subject": { "rotate": rotation } })).await {
                 Ok(response) => stdout.json(&json!({ "wallet": wallet, "asked": response }))?,
                 Err(error) => {
                     refused = refused.saturating_add(1);
@@ -171,6 +171,6 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
 
 /// Whether a quorum has approved its rotation. Then the server empties it by itself.
 async fn is_rotated(server_client: &ServerClient, wallet: WalletId) -> Result<bool> {
-    let detail = server_client.get(&format!("/wallets/{wallet}")).await?;
-    Ok(detail.pointer("/wallet/successor").is_some_and(Value::is_string))
+    let response = server_client.get(&format!("/wallets/{wallet}")).await?;
+    Ok(response.get("successor_id").is_some_and(Value::is_string))
 }

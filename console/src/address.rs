@@ -177,7 +177,7 @@ mod tests {
         for (method, path) in [
             (Method::GET, "/api/v1/alerts"),
             (Method::POST, "/api/v1/freezes"),
-            (Method::POST, "/api/v1/proposals"),
+            (Method::POST, "/api/v1/approvals"),
             (Method::POST, "/api/v1/offline-sessions"),
             (Method::POST, "/api/v1/session/step-up"),
         ] {
@@ -186,7 +186,7 @@ mod tests {
         for (method, path) in [
             (Method::GET, "/api/v1/accounts"),
             (Method::POST, "/api/v1/transactions"),
-            (Method::POST, "/api/v1/approvals/{proposal}"),
+            (Method::POST, "/api/v1/approvals/{id}"),
             (Method::POST, "/graphql"),
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");

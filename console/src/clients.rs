@@ -110,7 +110,7 @@ pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, ApiE
         context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));
     Ok(match client.text("status") {
         "closed" => state_as(Tone::Ended, "Closed"),
-        "" if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
+        "pending" if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
         _ if review_by.is_some_and(|due| due <= context.now) => {
             state_as(Tone::Held, "Review is due")
         }

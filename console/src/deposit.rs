@@ -81,7 +81,7 @@ async fn past_steps(
     }
     let seen_at = context.exact_time(row, "seen_at")?;
     let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
-    if !context.may("read_events") {
+    if !context.may("read_log_entries") {
         return Ok(steps);
     }
     let filter = Filter::equals("stream", Stream::Deposit(id));

@@ -344,11 +344,11 @@ pub fn state_as(tone: Tone, word: &str) -> Markup {
 pub fn state(name: &str) -> Markup {
     let tone = match name {
         "active" => return plain(&words(name)),
-        "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
+        "confirmed" | "credited" | "completed" | "lifted" | "clear" | "sealed" => Tone::Paid,
         "approved" | "signing" | "signed" | "broadcast" | "confirming" | "pending_screening"
         | "committed" => Tone::Going,
-        "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
-        "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in_force" | "quarantined"
+        "failed" | "reverted" | "unreachable" => Tone::Held,
+        "refuse" | "blocked" | "rejected" | "stopped" | "vetoed" | "in_force" | "quarantined"
         | "compromised" => Tone::Stopped,
         "canceled" | "expired" | "canceled_on_chain" | "aborted" | "retired" | "returned"
         | "seized" => Tone::Ended,
@@ -386,7 +386,7 @@ pub(super) fn joined(pieces: &[Markup]) -> Markup {
     Safe(pieces.iter().map(|piece| piece.0.as_str()).collect())
 }
 
-/// `awaiting_approval` becomes `Awaiting approval`.
+/// `pending_approval` becomes `Pending approval`.
 pub fn words(name: &str) -> String {
     capitalized(&name.replace(['-', '_'], " "))
 }

@@ -103,9 +103,10 @@ impl FromRequestParts<Shared> for PageContext {
         // Freezing must work without the projections, too. Then the dialog takes ids.
         if context.is_officer() && context.behind.is_none() {
             context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
-            let active = Filter::equals("state", "active");
-            context.freezable_wallets =
-                context.named_where(&WALLETS, active).await.unwrap_or_default();
+            for state in crate::wallets::USABLE_STATES {
+                let wallets = context.named_where(&WALLETS, Filter::equals("state", state)).await;
+                context.freezable_wallets.extend(wallets.unwrap_or_default());
+            }
         }
         Ok(context)
     }

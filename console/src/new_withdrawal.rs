@@ -288,10 +288,10 @@ async fn read_payer(
 /// Reads the wallets that can hold the asset.
 async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, ApiError> {
     let mut wallets = Vec::new();
-    for network in context.networks() {
-        if network.holds(asset) {
+    for network in context.networks().into_iter().filter(|network| network.holds(asset)) {
+        for state in crate::wallets::USABLE_STATES {
             let mut filter = Filter::equals("network", network);
-            filter.cells.push(("state", "active".into()));
+            filter.cells.push(("state", state.into()));
             wallets.extend(context.newest(&WALLETS, filter, MAX_OPTIONS).await?);
         }
     }

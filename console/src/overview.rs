@@ -30,7 +30,7 @@ const MAX_WITHDRAWALS: usize = 5;
 /// The stages of a withdrawal, and their states. A stage links to the first of them.
 const STAGES: [(&str, &[&str]); 5] = [
     ("Checks", &["pending_screening"]),
-    ("To approve", &["awaiting_approval"]),
+    ("To approve", &["pending_approval"]),
     ("Time lock", &["approved"]),
     ("Signing", &["signing"]),
     ("Sent", &["broadcast", "signed"]),

@@ -136,7 +136,7 @@ pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
 /// The proposed policies that wait for their delay or for approvals. Empty if the user may not read proposals.
 pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, ApiError> {
     let mut rows = Vec::new();
-    for state_name in ["approved", "open"] {
+    for state_name in ["approved", "pending"] {
         let mut filter = Filter::equals("kind", "policy_change");
         filter.cells.push(("state", state_name.into()));
         rows.extend(context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
@@ -150,8 +150,8 @@ async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<R
     let filter = Filter::equals("kind", "policy_change");
     let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
     rows.retain(|row| {
-        row.text("state") == "voided"
-            && row.read::<Timestamp>("changed_at").is_ok_and(|voided_at| voided_at >= since)
+        row.text("state") == "failed"
+            && row.read::<Timestamp>("changed_at").is_ok_and(|failed_at| failed_at >= since)
     });
     Ok(rows)
 }
@@ -162,7 +162,9 @@ async fn proposed_policy<'a>(
     in_force: &Policy,
 ) -> Result<ProposedPolicy<'a>, ApiError> {
     let (title, progress) = match row.text("state") {
-        "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&approval_count(row))),
+        "pending" if is_based_on(row, in_force) => {
+            ("Waits for approval", plain(&approval_count(row)))
+        }
         "approved" if is_based_on(row, in_force) => {
             let approved_at: Timestamp = row.read("changed_at")?;
             let in_force_at = approved_at.plus_seconds(row.read("delay_s")?);
@@ -211,7 +213,7 @@ pub(crate) async fn proposal_differences(
     let base = recent.iter().find(|row| row.get("version") == proposal.get("policy_version"));
     let base = base.map(|row| row.read::<Policy>("policy")).transpose()?;
     let differences = base.map_or_else(|| plain(""), |base| differences(context, &base, &proposed));
-    if !["open", "approved", "voided"].contains(&proposal.text("state")) {
+    if !["pending", "approved", "failed"].contains(&proposal.text("state")) {
         return Ok(differences);
     }
     let base_version = proposal.get("policy_version");

@@ -32,6 +32,9 @@ const MAX_LISTED_ASSETS: usize = 3;
 /// The most assets that a wallet's page shows. Each item of a collection is one.
 const MAX_SHOWN_ASSETS: usize = 100;
 
+/// The states of a wallet that can pay. A retired one still holds what its rotation hasn't moved.
+pub(super) const USABLE_STATES: [&str; 2] = ["active", "retired"];
+
 #[derive(Template)]
 #[template(path = "wallets.html")]
 struct Wallets<'a> {
@@ -126,7 +129,7 @@ fn runs_low(context: &PageContext, row: &Row) -> Result<bool, ApiError> {
                 .is_some_and(|max_balance| *held < max_balance.low)
         })
     });
-    Ok(is_low && row.text("state") == "active" && row.get("successor").is_null())
+    Ok(is_low && row.text("state") == "active")
 }
 
 fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {

@@ -9,7 +9,9 @@ use strongroom_api::{
     failure::ApiError,
     rest::{Id, Problem, encoded},
 };
-use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId};
+use strongroom_domain::{
+    Amount, Asset, Network, Timestamp, Tokens, TransferId, transfer::Transfer,
+};
 use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
@@ -161,7 +163,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     };
     let waiting = capitalized(&waiting(&context, &row)?);
     let is_early =
-        ["pending_screening", "awaiting_approval", "approved"].contains(&row.text("state"));
+        ["pending_screening", "pending_approval", "approved"].contains(&row.text("state"));
     let page = Withdrawal {
         context: &context,
         row: &row,
@@ -177,6 +179,13 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     context.page("Withdrawal", &page)
 }
 
+/// Whether the user can release a withdrawal that was created with `auto_sign: false`.
+fn can_release(context: &PageContext, row: &Row) -> bool {
+    let Ok(id) = row.read::<TransferId>("transaction") else { return false };
+    context.may("sign_transfer")
+        && context.state(|state| state.transfers.get(&id).is_some_and(Transfer::is_deferred))
+}
+
 /// A fee, which is in the network's native asset.
 fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, ApiError> {
     let native_asset = row.read::<Asset>("asset")?.network().native_asset();
@@ -187,7 +196,7 @@ fn progress(row: &Row) -> String {
     let state = row.text("state");
     match state {
         "pending_screening" => "is being checked".to_owned(),
-        "awaiting_approval" => "is awaiting approval".to_owned(),
+        "pending_approval" => "is awaiting approval".to_owned(),
         "signing" => "is being signed".to_owned(),
         "broadcast" => "is sent".to_owned(),
         "confirmed" if !row.get("call").is_null() => "is carried out".to_owned(),

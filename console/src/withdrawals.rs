@@ -19,7 +19,7 @@ use crate::{
 
 /// The states of a transfer in progress, in their order.
 const IN_PROGRESS: [&str; 6] =
-    ["pending_screening", "awaiting_approval", "approved", "signing", "signed", "broadcast"];
+    ["pending_screening", "pending_approval", "approved", "signing", "signed", "broadcast"];
 
 /// The most transfers that are counted in each state. If there are more, the page says `at min`.
 const READ_PER_STATE: u32 = 50;
@@ -28,13 +28,13 @@ const READ_PER_STATE: u32 = 50;
 const STATES: &[(&str, &str)] = &[
     ("", "All states"),
     ("pending_screening", "Pending screening"),
-    ("awaiting_approval", "To approve"),
+    ("pending_approval", "To approve"),
     ("approved", "Approved or in time lock"),
     ("signing", "Signing"),
     ("signed", "Signed"),
     ("broadcast", "Sent"),
     ("confirmed", "Paid"),
-    ("refused", "Refused"),
+    ("blocked", "Blocked"),
     ("rejected", "Rejected"),
     ("stopped", "Stopped"),
     ("canceled", "Canceled"),
@@ -156,7 +156,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
         state: transfer_state(context, row),
         note: match (freeze, row.text("state")) {
             (Some(freeze), _) => freeze.to_owned(),
-            (None, "awaiting_approval") => format!("by {}", awaited_approvers(context, row)),
+            (None, "pending_approval") => format!("by {}", awaited_approvers(context, row)),
             (None, _) if is_in_progress(row) => {
                 confirmations(row).map_or_else(|| waiting(context, row), Ok)?
             }
@@ -177,7 +177,7 @@ fn short_reason(row: &Row) -> &str {
 pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
     match (stopping_freeze(context, row), row.text("state")) {
         (Some(_), _) => state_as(Tone::Stopped, "Frozen"),
-        (None, "awaiting_approval") => state_as(Tone::Waits, "To approve"),
+        (None, "pending_approval") => state_as(Tone::Waits, "To approve"),
         (None, "broadcast") => state_as(Tone::Going, "Sent"),
         (None, "confirmed") if !row.get("call").is_null() => state_as(Tone::Paid, "Called"),
         (None, "confirmed") => state_as(Tone::Paid, "Paid"),
@@ -199,7 +199,7 @@ pub(super) fn destination_name(row: &Row) -> Markup {
 
 /// The freeze that stops a transfer, in words. No freeze stops what is signed.
 pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
-    if !["pending_screening", "awaiting_approval", "approved", "signing"]
+    if !["pending_screening", "pending_approval", "approved", "signing"]
         .contains(&row.text("state"))
     {
         return None;
@@ -233,7 +233,7 @@ fn awaited_approvers(context: &PageContext, row: &Row) -> String {
 pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, ApiError> {
     let state_reason = || cells::reason(row, "state_reason").to_owned();
     Ok(match row.text("state") {
-        "awaiting_approval" => format!("waiting for {}", awaited_approvers(context, row)),
+        "pending_approval" => format!("waiting for {}", awaited_approvers(context, row)),
         "approved" => {
             let approved_at: Timestamp = row.read("approved_at")?;
             match seconds_between(context.now, approved_at.plus_seconds(row.read("delay_s")?)) {

@@ -143,8 +143,10 @@ function approval() {
       for (const button of $$("form.vote button")) button.disabled = true;
       showVoted(vote);
       const done = vote === "approve" ? "You approved." : "You rejected it.";
-      const then = said.quorum_reached ? " The quorum is reached." : said.rejected ? " It is rejected." : "";
-      say(`${done}${then} It is entry ${said.position} of the log.`, "good");
+      // The response has the request's current state, which can be later than the vote.
+      const hasQuorum = ["approved", "completed", "failed", "vetoed"].includes(said.state);
+      const then = hasQuorum ? " The quorum is reached." : said.state === "rejected" ? " It is rejected." : "";
+      say(`${done}${then} It is recorded as of entry ${said.log_position} of the log.`, "good");
     });
   }
 }
@@ -181,7 +183,7 @@ function passkey() {
     $("#key").replaceChildren(...key.webauthn.key.match(/.{1,4}/g).map((four) => Object.assign(document.createElement("span"), { textContent: four })));
     $("#made").hidden = false;
     const proposal = { subject: { users: change } };
-    if (proposes) await surely(() => record("/api/v1/proposals", proposal, once));
+    if (proposes) await surely(() => record("/api/v1/approvals", proposal, once));
     else $("#key-link").textContent = `${location.origin}/users/${user}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
     say("The key is made. It approves nothing before a quorum has approved it.", "good");
   });
@@ -210,7 +212,7 @@ function inviting() {
     const { name, email, roles, groups } = addFields({}, form);
     const change = user ? { invite: { user, invitation } } : { enroll: { id, roles, groups, approval_keys: [], invitation } };
     try {
-      const { proposal } = await surely(() => record("/api/v1/proposals", { subject: { users: change } }, key));
+      const { id: proposal } = await surely(() => record("/api/v1/approvals", { subject: { users: change } }, key));
       if (!user) await nameInvited(proposal, { name: name.trim(), email });
     } catch (error) {
       // The proposal was refused or withdrawn, so the next press needs a new one.
@@ -309,7 +311,7 @@ function sending() {
       const { kind, question, path, method = "POST", body, key, next, done } = form.dataset;
       if (!keys.has(form)) keys.set(form, key ?? crypto.randomUUID());
       const fields = addFields(JSON.parse(question ?? body ?? "{}"), form, event.submitter);
-      const route = kind ? "/api/v1/proposals" : fill(path, fields);
+      const route = kind ? "/api/v1/approvals" : fill(path, fields);
       const request = kind ? { subject: { [kind]: fields } } : fields;
       const headers = { "Idempotency-Key": keys.get(form) };
       const response = await surely(() => act(method, route, method === "DELETE" ? undefined : request, headers));
@@ -318,7 +320,7 @@ function sending() {
         say(done, "good");
         return;
       }
-      const page = next ?? (kind ? "/approvals/{proposal}" : response?.to);
+      const page = next ?? (kind ? "/approvals/{id}" : response?.to);
       location.assign(page ? fill(page, response) : location.pathname + location.search);
     });
   });
@@ -377,7 +379,7 @@ async function freezable(field) {
   if (!text) throw new Error(`Type the ${field.name}’s name. Nothing is frozen yet.`);
   const { data: items } = await act("GET", `/api/v1/${field.name}s?${new URLSearchParams({ q: text, limit: 2 })}`);
   if (items.length !== 1) throw new Error(`${items.length ? "More than one" : "No"} ${field.name} has “${text}” in its name. Nothing is frozen yet.`);
-  return { id: items[0][field.name], name: items[0].label ?? text };
+  return { id: items[0].id, name: items[0].label ?? text };
 }
 
 /// The dialog in the frame. A button's data says what is chosen in it: `data-what="wallet" data-wallet="…"`.

@@ -78,7 +78,7 @@ impl Client {
 
     /// Returns at most [`PAGE`] entries after a position. If there are none, it waits for up to `wait_s` seconds.
     pub async fn entries(&self, after: u64, wait_s: u64) -> Result<Vec<RawEntry>, AskError> {
-        let path = format!("/api/v1/events?limit={PAGE}&after={after}&wait_s={wait_s}");
+        let path = format!("/api/v1/log/entries?limit={PAGE}&after={after}&wait_s={wait_s}");
         let (status, body) = self.request(Method::GET, &path, None).await?;
         let page: Page = self.read(status, &body)?;
         let pair = |FeedEntry { entry, payload }| RawEntry {

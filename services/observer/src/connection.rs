@@ -216,8 +216,10 @@ impl CustodyConnection {
                 StepError::Failed(reasons::custody_server_refused().with_diagnostic(error))
             }
         })?;
-        // There is no position if the log has this already. That counts as an error below, so that the job pauses.
-        let position = response.get("position").and_then(Value::as_u64).unwrap_or_default();
+        // An API object has `log_position`, and any other response `position`. If the log has this already, it is old or
+        // missing. That counts as an error below, so that the job pauses.
+        let position = response.get("log_position").or_else(|| response.get("position"));
+        let position = position.and_then(Value::as_u64).unwrap_or_default();
         let is_here = self.until(|state| state.head.position.get() >= position);
         // Otherwise a server that hides entries would let jobs repeat their steps without a pause.
         if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {

@@ -85,13 +85,13 @@ pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAdd
 /// Says what the client's last payments of this kind were. This server forgets finalized payments, so it asks the
 /// custody server.
 pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> String {
-    let filter = if payment.is_deposit() {
-        "deposits?state=credited&q"
+    let list = if payment.is_deposit() {
+        "deposits?state=credited"
     } else {
-        "transactions?state=confirmed&client"
+        "transactions?state=confirmed"
     };
     let client = payment.details.client;
-    let path = format!("/api/v1/{filter}={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
+    let path = format!("/api/v1/{list}&client_id={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
     let report = timeout(REPORT_TIMEOUT, site.custody.report(&path)).await;
     let report = report.ok().and_then(Result::ok).unwrap_or_default();
     let tokens = site.custody.read(State::tokens);
@@ -102,13 +102,13 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
 
 /// `None` if a row can't be read.
 fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
-    let (kind, column, time_column, direction) = if payment.is_deposit() {
-        ("deposit", "source_addresses", "seen_at", "from this sender")
+    let (kind, column, direction) = if payment.is_deposit() {
+        ("deposit", "source_addresses", "from this sender")
     } else {
-        ("withdrawal", "destination", "requested_at", "to this address")
+        ("withdrawal", "destination", "to this address")
     };
     let Some(oldest) = rows.last() else { return Some(format!("No {kind} before.")) };
-    let since = oldest.get(time_column)?.as_str()?.get(.."2026-01-31".len())?;
+    let since = oldest.get("created_at")?.as_str()?.get(.."2026-01-31".len())?;
     let is_same_party = |row: &&Value| {
         let cell = row.get(column).unwrap_or(&Value::Null);
         let addresses = cell.as_array().map_or(std::slice::from_ref(cell), Vec::as_slice);

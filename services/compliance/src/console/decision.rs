@@ -389,7 +389,7 @@ pub(super) async fn decide(
     });
     let record = record.await?;
     if let Some(subject) = form.subject(&officer.site, &payment, record)? {
-        let _response = officer.submit("/api/v1/proposals", &json!({ "subject": subject })).await?;
+        let _response = officer.submit("/api/v1/approvals", &json!({ "subject": subject })).await?;
     }
     Ok(Json(json!({ "to": format!("{START}/{topic}") })))
 }

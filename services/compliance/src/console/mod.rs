@@ -154,7 +154,7 @@ pub(crate) fn router(site: Site) -> Router {
         // The pages' script uses the same routes as on the custody server.
         .route("/api/v1/approvals/{proposal}", post(decision::relay_vote))
         .route("/api/v1/approvals/{proposal}/cancel", post(decision::take_back))
-        .route("/api/v1/proposals", post(passkey::propose))
+        .route("/api/v1/approvals", post(passkey::propose))
         .route("/records/{commitment}", get(reviews::record))
         .route("/records/{commitment}/file", get(reviews::file))
         .route("/messages", get(messages::page).post(messages::respond))

@@ -203,7 +203,7 @@ async fn admit_client(State(ledger): State<SharedLedger>, Json(body): Json<Value
 /// Returns the stand-in's origin.
 async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
     let routes = Router::new()
-        .route("/api/v1/events", get(events))
+        .route("/api/v1/log/entries", get(events))
         .route("/api/v1/screenings", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))
         .route("/api/v1/client-statuses", post(admit_client))

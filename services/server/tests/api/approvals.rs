@@ -10,7 +10,7 @@ use crate::home::{Running, ServerHome, payment, user};
 async fn request_payment(home: &ServerHome, server: &Running, initiator: &str) -> String {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&home.token(initiator), "/transactions", "asked", &body).await;
-    response.text("proposal")
+    response.text("approval_id")
 }
 
 /// Ada's vote by the command line.
@@ -33,9 +33,9 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_approval_message() {
     let ian = home.token("ian");
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "asked", &body).await;
-    let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
+    let cancel = format!("/transactions/{}/cancel", response.text("id"));
     assert_eq!(server.post(&ian, &cancel, "canceled", &json!({})).await.status, 200);
-    let late = approval_by_ada(&home, &server, &response.text("proposal"));
+    let late = approval_by_ada(&home, &server, &response.text("approval_id"));
     let error = late.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(error.starts_with("not signed: the proposal is canceled"), "{error}");
     server.stop().await;
@@ -54,9 +54,9 @@ async fn the_command_line_signs_exactly_the_approval_message_that_it_shows() {
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
     assert!(out.contains("Known as:     exchange"), "{out}");
     let shown = server.get(&home.token("ada"), &format!("/approvals/{proposal}")).await;
-    let votes = shown.body["proposal"]["votes"].as_array().unwrap();
+    let votes = shown.body["votes"].as_array().unwrap();
     assert_eq!(votes.len(), 1);
-    assert_eq!(votes[0]["approver"], user("ada").to_string());
+    assert_eq!(votes[0]["approver_id"], user("ada").to_string());
     // If the response was lost, a repetition says that the vote is recorded.
     let again = approve.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(again.contains("code already_voted"), "{again}");
@@ -93,22 +93,22 @@ async fn approval_messages_are_given_for_open_proposals_and_for_each_vote() {
     let proposal = request_payment(&home, &server, "ian").await;
     let bob = home.token("bob");
     let path = format!("/approvals/{proposal}");
-    let rejecting = server.get(&bob, &format!("{path}?vote=reject")).await;
-    assert!(rejecting.text("approval_message").contains("\nREJECT the following."));
+    let rejecting = server.get(&bob, &format!("{path}/message?vote=reject")).await;
+    assert!(rejecting.text("message").contains("\nREJECT the following."));
     let ada = user("ada");
-    let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
-    assert!(for_ada.text("approval_message").contains(&format!("I, approver {ada},")));
-    let waiting = server.get(&bob, "/approvals").await;
+    let for_ada = server.get(&bob, &format!("{path}/message?approver_id={ada}")).await;
+    assert!(for_ada.text("message").contains(&format!("I, approver {ada},")));
+    let waiting = server.get(&bob, "/approvals?state=pending").await;
     assert_eq!(waiting.body["data"].as_array().unwrap().len(), 1);
     let shown = server.get(&bob, &path).await;
-    let id = shown.body["proposal"]["subject"]["transfer"]["intent"]["transfer"].clone();
+    let id = shown.body["subject"]["transfer"]["intent"]["transfer"].clone();
     let cancel = format!("/transactions/{}/cancel", id.as_str().unwrap());
     let ian = home.token("ian");
     assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
-    let closed = server.get(&bob, &path).await;
-    assert!(closed.body["approval_message"].is_null());
-    assert_eq!(closed.body["proposal"]["state"], "canceled");
-    let waiting = server.get(&bob, "/approvals").await;
+    let closed = server.get(&bob, &format!("{path}/message")).await;
+    assert_eq!(closed.body.get("message"), Some(&json!(null)), "{closed:?}");
+    assert_eq!(server.get(&bob, &path).await.body["state"], "canceled");
+    let waiting = server.get(&bob, "/approvals?state=pending").await;
     assert_eq!(waiting.body["data"], json!([]));
     server.stop().await;
 }
@@ -126,15 +126,15 @@ async fn one_route_opens_proposals_of_different_kinds() {
         ("users", json!({ "change_rights": rights })),
     ] {
         let body = json!({ "subject": { kind: question }, "expires_in_s": 60 });
-        let opened = server.post(&ian, "/proposals", kind, &body).await;
+        let opened = server.post(&ian, "/approvals", kind, &body).await;
         assert_eq!(opened.status, 202, "{opened:?}");
-        let path = format!("/approvals/{}", opened.text("proposal"));
-        let shown = server.get(&ian, &path).await.body["proposal"].take();
+        let path = format!("/approvals/{}", opened.text("id"));
+        let shown = server.get(&ian, &path).await.body;
         assert_eq!((&shown["kind"], &shown["subject"][kind]), (&json!(kind), &question));
     }
     // Transfers have a route of their own.
     let body = json!({ "subject": { "cancel_on_chain": { "transfer": home.wallet } } });
-    server.post(&ian, "/proposals", "cancel_on_chain", &body).await.is_problem(400, "malformed");
+    server.post(&ian, "/approvals", "cancel_on_chain", &body).await.is_problem(400, "malformed");
     server.stop().await;
 }
 
@@ -146,11 +146,11 @@ async fn the_address_of_a_held_deposit_can_have_its_usual_form() {
     let deposits = server.get(&officer, "/deposits").await;
     let propose = async |to: &str| {
         let question = json!({
-            "deposit": deposits.body["data"][0]["deposit"], "ending": "returned", "to": to,
+            "deposit": deposits.body["data"][0]["id"], "ending": "returned", "to": to,
             "record": "07".repeat(32),
         });
         let body = json!({ "subject": { "hold_deposit": question } });
-        server.post(&officer, "/proposals", to, &body).await
+        server.post(&officer, "/approvals", to, &body).await
     };
     propose("rltc1wrong").await.is_problem(422, "refused/address_invalid");
     // The address is accepted. But the client has the money already.

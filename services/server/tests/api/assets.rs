@@ -13,8 +13,8 @@ async fn the_native_asset_of_an_admitted_network_is_listed_with_its_decimals() {
     assert_eq!(list["object"], "list");
     assert_eq!(list["has_more"], false);
     let litecoin = json!({
-        "asset": "litecoin-regtest/ltc", "network": "litecoin-regtest", "symbol": "LTC",
-        "decimals": 8, "token_id": null,
+        "id": "litecoin-regtest/ltc", "object": "asset", "network": "litecoin-regtest",
+        "symbol": "LTC", "decimals": 8, "token_id": null,
     });
     assert!(list["data"].as_array().unwrap().contains(&litecoin), "{list}");
 }

@@ -14,8 +14,8 @@ const ID: &str = "00000000-0000-7000-8000-00000000ffff";
 fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
     let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let pay = format!(
-        "requestTransfer(idempotencyKey: \"k\", externalId: \"w-1\", accountId: {}, walletId: {}, \
-         asset: {}, amount: {}, destination: {}, maxFee: {}) {{ transaction }}",
+        "createTransaction(idempotencyKey: \"k\", externalId: \"w-1\", accountId: {}, walletId: {}, \
+         asset: {}, amount: {}, destination: {}, maxFee: {}) {{ id }}",
         pay["account_id"],
         pay["wallet_id"],
         pay["asset"],
@@ -24,15 +24,15 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
         pay["max_fee"]
     );
     let response = format!(
-        "castVote(idempotencyKey: \"k\", proposal: \"{ID}\", vote: \"approve\", \
-         key: \"00\", signature: \"00\") {{ proposal }}"
+        "castVote(idempotencyKey: \"k\", id: \"{ID}\", vote: \"approve\", \
+         key: \"00\", signature: \"00\") {{ id }}"
     );
     let wallet = format!(
-        "createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", key: \"{}\") \
-         {{ wallet }}",
+        "createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", keyId: \"{}\") \
+         {{ id }}",
         home.free_key
     );
-    vec![("requestTransfer", pay), ("castVote", response), ("createWallet", wallet)]
+    vec![("createTransaction", pay), ("castVote", response), ("createWallet", wallet)]
 }
 
 fn rules(response: &Value) -> Vec<&str> {
@@ -121,8 +121,8 @@ async fn internal_fields_are_refused_and_not_ignored() {
     let ian = home.token("ian");
     let mut pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let extra = [
-        ("initiator", json!(user("ada"))),
-        ("proposal", json!(ID)),
+        ("initiator_id", json!(user("ada"))),
+        ("approval_id", json!(ID)),
         ("state", json!("approved")),
         ("quorum", json!([])),
     ];
@@ -137,7 +137,7 @@ async fn internal_fields_are_refused_and_not_ignored() {
     page.is_problem(400, "malformed");
     let unknown = format!(
         "mutation {{ createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", \
-         key: \"{}\", by: \"{ID}\") {{ wallet }} }}",
+         keyId: \"{}\", by: \"{ID}\") {{ id }} }}",
         home.free_key
     );
     let response = server.graphql(&ian, &unknown).await;
@@ -149,8 +149,8 @@ async fn internal_fields_are_refused_and_not_ignored() {
 pub(crate) async fn token_for_one_client(home: &ServerHome, server: &Running) -> (String, String) {
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let opened = server.post(&home.token("ian"), "/accounts", "of-another", &body).await;
-    let client = opened.text("client");
-    let account = opened.text("account");
+    let client = opened.text("client_id");
+    let account = opened.text("id");
     let out = home.path("limited.token");
     let out = out.to_str().unwrap();
     let ian = ["--user", &user("ian").to_string(), "--role", "initiator"];
@@ -170,13 +170,13 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     let response = server.post(&ian, "/transactions", "p", &pay).await;
     assert_eq!(response.status, 202, "{response:?}");
     let other = home.account.to_string();
-    let transaction = response.text("transaction");
+    let transaction = response.text("id");
     // Lists contain the client's own account, and nothing of others.
     assert_eq!(server.get(&token, &format!("/accounts/{own}")).await.status, 200);
     let listed = server.get(&token, "/accounts").await.body["data"].clone();
     assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
-    assert_eq!(listed[0]["account"], own);
-    for path in ["/transactions", "/deposits", &format!("/transactions?account={other}")] {
+    assert_eq!(listed[0]["id"], own);
+    for path in ["/transactions", "/deposits", &format!("/transactions?account_id={other}")] {
         let listed = server.get(&token, path).await;
         assert_eq!(listed.body["data"], json!([]), "{path}: {listed:?}");
         let others = server.get(&ian, path).await;
@@ -194,6 +194,9 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
         };
         assert_eq!(detail(&hidden.body), detail(&never.body));
     }
+    for path in [format!("/accounts/{other}"), format!("/transactions/{transaction}")] {
+        server.get(&token, &format!("{path}/details")).await.is_problem(404, "not-found");
+    }
     // Nothing can be done with it either.
     let sign = format!("/transactions/{transaction}/sign");
     server.post(&token, &sign, "s", &json!({})).await.is_problem(404, "not-found");
@@ -208,23 +211,23 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     let open = json!({ "asset": "litecoin-regtest/ltc" });
     server.post(&token, "/accounts", "o", &open).await.is_problem(403, "refused/role_missing");
     // Data that concerns all clients isn't available either, by REST or GraphQL.
-    for path in ["/events", "/balances", "/wallets", "/approvals", "/receipts/1", "/keys"] {
+    for path in ["/log/entries", "/balances", "/wallets", "/approvals", "/receipts/1", "/keys"] {
         server.get(&token, path).await.is_problem(403, "refused/role_missing");
     }
-    let query = format!("{{ account(id: \"{other}\") {{ account {{ total }} }} }}");
+    let query = format!("{{ account(id: \"{other}\") {{ total }} }}");
     let result = server.graphql(&token, &query).await;
     assert_eq!(result["errors"][0]["extensions"]["status"], 404, "{result}");
     for query in [
         "{ balances { asset } }",
-        "{ events { items { payload } } }",
-        "{ approvals { data { proposal } } }",
-        "{ wallets { data { wallet } } }",
+        "{ logEntries { items { payload } } }",
+        "{ approvals { data { id } } }",
+        "{ wallets { data { id } } }",
     ] {
         let result = server.graphql(&token, query).await;
         assert_eq!(rules(&result), ["role_missing"], "{query}: {result}");
     }
-    let listed = server.graphql(&token, "{ accounts { data { account } } }").await;
-    assert_eq!(listed["data"]["accounts"]["data"], json!([{ "account": own }]), "{listed}");
+    let listed = server.graphql(&token, "{ accounts { data { id } } }").await;
+    assert_eq!(listed["data"]["accounts"]["data"], json!([{ "id": own }]), "{listed}");
     server.stop().await;
 }
 
@@ -235,23 +238,22 @@ async fn a_token_for_one_client_gets_full_pages() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let (token, first) = token_for_one_client(&home, &server).await;
-    let client =
-        server.get(&token, &format!("/accounts/{first}")).await.body["account"]["client"].clone();
+    let client = server.get(&token, &format!("/accounts/{first}")).await.body["client_id"].clone();
     let mut own = vec![json!(first)];
     for n in 0..2 {
         // Before each there is an account of another client.
         let mut body = json!({ "asset": "litecoin-regtest/ltc" });
         server.post(&ian, "/accounts", &format!("another{n}"), &body).await;
-        body["client"] = client.clone();
+        body["client_id"] = client.clone();
         own.push(
-            server.post(&ian, "/accounts", &format!("own{n}"), &body).await.body["account"].clone(),
+            server.post(&ian, "/accounts", &format!("own{n}"), &body).await.body["id"].clone(),
         );
     }
     let mut path = "/accounts?limit=1".to_owned();
     let mut pages = Vec::new();
     loop {
         let page = server.get(&token, &path).await.body;
-        pages.push(page["data"][0]["account"].clone());
+        pages.push(page["data"][0]["id"].clone());
         if page["has_more"] == false {
             break;
         }
@@ -262,9 +264,9 @@ async fn a_token_for_one_client_gets_full_pages() {
     assert_eq!((whole["data"].as_array().unwrap().len(), &whole["has_more"]), (3, &json!(false)));
     // Another client's accounts are missing even if the filter names the client.
     let accounts = server.get(&ian, "/accounts").await.body;
-    let another = &accounts["data"][0]["client"];
+    let another = &accounts["data"][0]["client_id"];
     let named =
-        server.get(&token, &format!("/accounts?client={}", another.as_str().unwrap())).await;
+        server.get(&token, &format!("/accounts?client_id={}", another.as_str().unwrap())).await;
     assert_eq!((&named.body["data"], &named.body["has_more"]), (&json!([]), &json!(false)));
     server.stop().await;
 }

@@ -28,7 +28,10 @@ use strongroom_eventlog::{Entry, Payload, leaf_hash};
 use strongroom_service::clock;
 use uuid::Uuid;
 
-use crate::home::{Running, ServerHome, payment};
+use crate::{
+    book_transfers::book_transfer,
+    home::{Running, ServerHome, payment},
+};
 
 /// Stands between the auto-approver and the server, and is also the accounting system.
 struct LyingProxy {
@@ -115,19 +118,19 @@ impl ShownWithdrawal {
 
     /// The response with an approval message whose last line names the entry of `page`.
     fn approval_naming(&self, page: &Value) -> Value {
-        let approval_message = self.approval["approval_message"].as_str().unwrap();
+        let approval_message = self.approval["message"].as_str().unwrap();
         let (start, _) = approval_message.rsplit_once("entry ").unwrap();
         let item = &page["items"][0];
         let leaf = item["leaf"].as_str().unwrap();
         let mut approval = self.approval.clone();
-        approval["approval_message"] =
+        approval["message"] =
             format!("{start}entry {} with hash {leaf}\n", item["position"]).into();
         approval
     }
 }
 
 fn message_path(proposal: &str, vote: &str) -> String {
-    format!("/api/v1/approvals/{proposal}?vote={vote}")
+    format!("/api/v1/approvals/{proposal}/message?vote={vote}")
 }
 
 /// The body with one field replaced.
@@ -183,11 +186,9 @@ impl ProxiedServer {
     }
 
     fn book_transfer(&self, external_id: &str, amount: &str) -> Value {
-        json!({ "subject": { "book_transfer": {
-            "external_id": external_id, "order_date": Date::from_timestamp(clock::now()),
-            "from": { self.home.account.to_string(): amount },
-            "to": { self.other_account.to_string(): amount },
-        }}})
+        let mut body = book_transfer(self.home.account, self.other_account, amount);
+        body["external_id"] = external_id.into();
+        body
     }
 
     /// Returns the body of the response.
@@ -198,9 +199,9 @@ impl ProxiedServer {
 
     /// Requests a withdrawal or a book transfer, and returns its proposal.
     async fn request(&self, body: &Value) -> String {
-        let path = if body["subject"].is_null() { "/transactions" } else { "/proposals" };
+        let path = if body["from"].is_null() { "/transactions" } else { "/book-transfers" };
         let response = self.post(path, body).await;
-        response["proposal"].as_str().unwrap_or_else(|| panic!("{response}")).to_owned()
+        response["approval_id"].as_str().unwrap_or_else(|| panic!("{response}")).to_owned()
     }
 
     /// Requests a withdrawal of 2,000,000 for an order of `ordered_amount`.
@@ -208,23 +209,23 @@ impl ProxiedServer {
         self.show(&format!("/orders/{external_id}"), &self.withdrawal(external_id, ordered_amount));
         let response = self.post("/transactions", &self.withdrawal(external_id, 2_000_000)).await;
         let text = |field: &str| response[field].as_str().unwrap().to_owned();
-        let proposal = text("proposal");
+        let proposal = text("approval_id");
         let ada = self.home.token("ada");
-        let approval = self.server.get(&ada, &format!("/approvals/{proposal}")).await.body;
-        let (_, end) =
-            approval["approval_message"].as_str().unwrap().rsplit_once("entry ").unwrap();
+        let approval = self.server.get(&ada, &format!("/approvals/{proposal}/message")).await.body;
+        let (_, end) = approval["message"].as_str().unwrap().rsplit_once("entry ").unwrap();
         let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
-        let path = format!("/events?limit=1&after={}", position - 1);
+        let path = format!("/log/entries?limit=1&after={}", position - 1);
         let entry = self.server.get(&ada, &path).await.body;
         let entry_path = format!("/api/v1{path}");
-        ShownWithdrawal { proposal, transfer: text("transaction"), approval, entry_path, entry }
+        ShownWithdrawal { proposal, transfer: text("id"), approval, entry_path, entry }
     }
 
     /// Returns the vote that the log has of the auto-approver, or null.
     async fn recorded_vote(&self, proposal: &str) -> Value {
         let path = format!("/approvals/{proposal}");
         let shown = self.server.get(&self.home.token("ian"), &path).await;
-        shown.body["proposal"]["votes"][0]["vote"].clone()
+        assert!(shown.body["votes"].is_array(), "{shown:?}");
+        shown.body["votes"][0]["vote"].clone()
     }
 
     fn signatures(&self) -> usize {
@@ -318,19 +319,15 @@ async fn an_auto_approvers_rejection_opens_an_alert() {
         bus.open_account(Network::LITECOIN_REGTEST).await
     });
     let server = home.serve().await;
-    let (from, to) = (home.account.to_string(), payee.to_string());
-    let order = json!({
-        "external_id": "trade", "order_date": Date::from_timestamp(clock::now()),
-        "from": { from: "5" }, "to": { to: "5" },
-    });
-    let body = json!({ "subject": { "book_transfer": order } });
-    let proposal = server.post(&home.token("ian"), "/proposals", "a", &body).await.text("proposal");
+    let body = book_transfer(home.account, payee, "5");
+    let created = server.post(&home.token("ian"), "/book-transfers", "a", &body).await;
+    let proposal = created.text("approval_id");
     let token_file = home.path("bot.token").display().to_string();
     let grant = ["--user", &bots[0].to_string(), "--role", "approver", "--out", &token_file];
     home.say_token("issue", &grant).unwrap();
     let (token, key) = (home.token("bot"), key_of(bots[0].0));
     let shown = server.get(&token, &message_path(&proposal, "reject").replace("/api/v1", "")).await;
-    let signature = sign(&key, &shown.text("approval_message"));
+    let signature = sign(&key, &shown.text("message"));
     let vote = json!({ "vote": "reject", "key": public(&key), "signature": signature });
     let response = server.post(&token, &format!("/approvals/{proposal}"), "b", &vote).await;
     assert!(response.status < 300, "{response:?}");
@@ -346,8 +343,8 @@ async fn an_auto_approvers_rejection_opens_an_alert() {
         }
     };
     let alert = tokio::time::timeout(Duration::from_secs(90), alerted).await.unwrap();
-    assert_eq!(alert["reason"]["code"], "auto_approver_rejected");
-    assert_eq!(alert["reason"]["params"]["proposal"], proposal);
+    assert_eq!(alert["unverified"]["reason"]["code"], "auto_approver_rejected");
+    assert_eq!(alert["unverified"]["reason"]["params"]["proposal"], proposal);
     server.stop().await;
 }
 

@@ -14,7 +14,7 @@ async fn request_payments(home: &ServerHome, server: &Running) -> Vec<String> {
     for key in ["first", "second", "third"] {
         let body = payment(home.account, home.wallet, 5_000, &home.allowed);
         let response = server.post(&home.token("ian"), "/transactions", key, &body).await;
-        proposals.push(response.text("proposal"));
+        proposals.push(response.text("approval_id"));
     }
     proposals
 }
@@ -55,7 +55,7 @@ async fn the_caller_learns_what_became_of_each_approval() {
     assert_eq!(server.post(&cyd, PATH, "list", &list).await.body, response);
 
     let shown = server.get(&cyd, &format!("/approvals/{}", proposals[2])).await.body;
-    let vote = &shown["proposal"]["votes"][0];
+    let vote = &shown["votes"][0];
     assert_eq!(vote["signature"], list["signature"]);
     assert_eq!(vote["bulk_size"], 3);
     assert!(server.get(&cyd, PATH).await.body["approval_message"].is_null());

@@ -7,6 +7,8 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use regex_automata::meta::Regex;
 use serde_json::Value;
+use strongroom_api::application::columns;
+use strongroom_projections::{Column, Kind, PROJECTIONS};
 
 /// The code and templates that read rows of projections.
 const READERS: [&str; 7] = [
@@ -35,7 +37,7 @@ const ACCESSORS: [&str; 3] = [
     r#"cells::reason\([^()"]*"(\w+)""#,
 ];
 
-/// Adds the property names of all schemas in `value`. They include every column, and the fields inside JSON columns.
+/// Adds the property names of all schemas in `value`. They include the fields inside JSON columns.
 fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
     if let Some(properties) = value.get("properties").and_then(Value::as_object) {
         names.extend(properties.keys().cloned());
@@ -46,10 +48,23 @@ fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
     }
 }
 
+/// Adds a column's name, and the names of the columns inside it.
+fn add_column(column: &Column, names: &mut BTreeSet<String>) {
+    names.insert(column.name.to_owned());
+    if let Kind::Object(fields) | Kind::Objects(fields) = column.kind {
+        for field in fields {
+            add_column(field, names);
+        }
+    }
+}
+
 #[test]
 fn every_column_that_code_reads_exists() {
     let mut known = BTreeSet::new();
     add_properties(&serde_json::to_value(strongroom_api::rest::document()).unwrap(), &mut known);
+    for column in PROJECTIONS.iter().copied().flat_map(columns) {
+        add_column(column, &mut known);
+    }
     let accessor = Regex::new_many(&ACCESSORS).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut unknown = Vec::new();

@@ -17,23 +17,23 @@ async fn reads_and_mutations_are_those_of_rest() {
     let ian = home.token("ian");
     let eve = home.token("eve");
     let query = format!(
-        "{{ me {{ roles }} wallet(id: \"{}\") {{ wallet {{ network }} addresses {{ path }} }}
-            account(id: \"{}\") {{ account {{ available }} }} balances {{ balanced }}
+        "{{ me {{ roles }} walletDetails(id: \"{}\") {{ wallet {{ network }} addresses {{ path }} }}
+            account(id: \"{}\") {{ available }} balances {{ balanced }}
             governance {{ genesis }} policy {{ version }} logHead {{ position }}
-            keys(limit: 5) {{ data {{ state }} }} approvals {{ data {{ proposal }} }} }}",
+            keys(limit: 5) {{ data {{ state }} }} approvals {{ data {{ id }} }} }}",
         home.wallet, home.account
     );
     let result = server.graphql(&eve, &query).await;
     assert!(result["errors"].is_null(), "{result}");
-    assert_eq!(result["data"]["account"]["account"]["available"], "100000000");
+    assert_eq!(result["data"]["account"]["available"], "100000000");
     assert_eq!(result["data"]["governance"]["genesis"], home.genesis);
     assert_eq!(result["data"]["keys"]["data"].as_array().unwrap().len(), 3);
     let pay = |to| {
         let request = payment(home.account, home.wallet, 5000, to);
         format!(
-            "mutation {{ requestTransfer(idempotencyKey: \"{to}\", externalId: \"{to}\", \
+            "mutation {{ createTransaction(idempotencyKey: \"{to}\", externalId: \"{to}\", \
              accountId: {}, walletId: {}, asset: {}, amount: {}, destination: {}, maxFee: {}) \
-             {{ transaction proposal }} }}",
+             {{ id approvalId }} }}",
             request["account_id"],
             request["wallet_id"],
             request["asset"],
@@ -51,22 +51,23 @@ async fn reads_and_mutations_are_those_of_rest() {
     assert_eq!(extensions["status"], 422);
     let wrong = server.graphql(&eve, &pay(&home.allowed)).await;
     assert_eq!(wrong["errors"][0]["extensions"]["code"], "role_missing", "{wrong}");
-    let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
+    let proposal = response["data"]["createTransaction"]["approvalId"].as_str().unwrap();
     let signed = server.signed(&home, "bob", proposal).await;
     let result = format!(
-        "mutation {{ castVote(idempotencyKey: \"a\", proposal: \"{proposal}\", \
-         vote: \"approve\", key: {}, signature: {}) {{ quorumReached }} }}",
+        "mutation {{ castVote(idempotencyKey: \"a\", id: \"{proposal}\", \
+         vote: approve, key: {}, signature: {}) {{ state voteCount }} }}",
         signed["key"], signed["signature"]
     );
     let responded = server.graphql(&home.token("bob"), &result).await;
-    assert_eq!(responded["data"]["castVote"]["quorumReached"], false, "{responded}");
+    let expected = json!({ "state": "pending", "voteCount": 1 });
+    assert_eq!(responded["data"]["castVote"], expected, "{responded}");
     let create = format!(
         "mutation {{ createWallet(idempotencyKey: \"w\", network: \"litecoin-regtest\", \
-         key: \"{}\") {{ wallet }} }}",
+         keyId: \"{}\") {{ id }} }}",
         home.free_key
     );
     let created = server.graphql(&ian, &create).await;
-    assert!(created["data"]["createWallet"]["wallet"].is_string(), "{created}");
+    assert!(created["data"]["createWallet"]["id"].is_string(), "{created}");
     server.stop().await;
 }
 
@@ -79,18 +80,18 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
     let response = server.post(&ian, "/transactions", "t", &request).await;
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     let query = format!(
-        "{{ accounts(client: {}, limit: 5) {{ data {{ account transactions(limit: 5) {{ data {{ \
-         transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ approvalMessage }} }} }} }} }} }}",
-        account.body["account"]["client"]
+        "{{ accounts(clientId: {}, limit: 5) {{ data {{ id transactions(limit: 5) {{ data {{ \
+         id wallet {{ network }} approval {{ state }} }} }} }} }} }}",
+        account.body["client_id"]
     );
     let result = server.graphql(&home.token("eve"), &query).await;
     assert!(result["errors"].is_null(), "{result}");
     let found_account = &result["data"]["accounts"]["data"][0];
-    assert_eq!(found_account["account"], json!(home.account));
+    assert_eq!(found_account["id"], json!(home.account));
     let transfer = &found_account["transactions"]["data"][0];
-    assert_eq!(transfer["transaction"], response.body["transaction"], "{result}");
-    assert_eq!(transfer["walletDetails"]["wallet"]["network"], "litecoin-regtest");
-    assert!(transfer["proposalDetails"]["approvalMessage"].is_string(), "{result}");
+    assert_eq!(transfer["id"], response.text("id"), "{result}");
+    assert_eq!(transfer["wallet"]["network"], "litecoin-regtest");
+    assert_eq!(transfer["approval"]["state"], "pending", "{result}");
     server.stop().await;
 }
 
@@ -100,22 +101,22 @@ async fn queries_that_are_too_deep_or_too_wide_are_refused() {
     let limits = "[limits]\ngraphql_depth = 3\ngraphql_complexity = 50\n";
     let server = home.serve_with(limits).await;
     let eve = home.token("eve");
-    let deep = "{ transactions(limit: 1) { data { initiator } } }";
+    let deep = "{ transactions(limit: 1) { data { initiatorId } } }";
     assert!(server.graphql(&eve, deep).await["errors"].is_null());
-    let deeper = "{ wallets(limit: 1) { data { custody { debits } } } }";
+    let deeper = "{ wallets(limit: 1) { data { unverified { leftBehind } } } }";
     let refused = server.graphql(&eve, deeper).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("deep"), "{refused}");
-    let wide = "{ wallets(limit: 500) { data { wallet } } }";
+    let wide = "{ wallets(limit: 500) { data { id } } }";
     let refused = server.graphql(&eve, wide).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("complex"), "{refused}");
     // A variable's default counts too.
-    let wide = "query Q($rows: Int = 500) { wallets(limit: $rows) { data { wallet } } }";
+    let wide = "query Q($rows: Int = 500) { wallets(limit: $rows) { data { id } } }";
     let refused = server.graphql(&eve, wide).await;
     assert!(refused["errors"][0]["message"].as_str().unwrap().contains("complex"), "{refused}");
     server.stop().await;
 }
 
-type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
+pub(crate) type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
 async fn connect(server: &Running) -> Socket {
     let url = format!("{}/graphql", server.url.replace("http", "ws"));
@@ -129,23 +130,28 @@ async fn send(socket: &mut Socket, message: Value) {
     socket.send(Message::text(message.to_string())).await.unwrap();
 }
 
-async fn next(socket: &mut Socket) -> Value {
+pub(crate) async fn next(socket: &mut Socket) -> Value {
     let message = socket.next().await.unwrap().unwrap();
     serde_json::from_str(message.to_text().unwrap()).unwrap()
 }
 
-/// Subscribes to the log, and reads its newest entry.
-async fn subscribe(server: &Running, token: &str) -> Socket {
+/// Opens a connection, and starts the subscription in `payload`.
+pub(crate) async fn start_subscription(server: &Running, token: &str, payload: Value) -> Socket {
     let mut socket = connect(server).await;
     send(&mut socket, json!({ "type": "connection_init", "payload": { "token": token } })).await;
     assert_eq!(next(&mut socket).await["type"], "connection_ack");
+    send(&mut socket, json!({ "id": "1", "type": "subscribe", "payload": payload })).await;
+    socket
+}
+
+/// Subscribes to the log, and reads its newest entry.
+async fn subscribe(server: &Running, token: &str) -> Socket {
     let head = server.get(token, "/log/head").await.body["position"].as_u64().unwrap();
     let after = head - 1;
-    let query = format!("subscription {{ events(after: {after}) {{ position payload }} }}");
-    send(&mut socket, json!({ "id": "1", "type": "subscribe", "payload": { "query": query } }))
-        .await;
+    let query = format!("subscription {{ logEntries(after: {after}) {{ position payload }} }}");
+    let mut socket = start_subscription(server, token, json!({ "query": query })).await;
     let first = next(&mut socket).await;
-    assert_eq!(first["payload"]["data"]["events"]["position"], head, "{first}");
+    assert_eq!(first["payload"]["data"]["logEntries"]["position"], head, "{first}");
     socket
 }
 
@@ -158,20 +164,20 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     // Ian stays in the governance configuration, so his token is still valid. But it doesn't have his new role.
     let rights = json!({ "user": user("ian"), "roles": ["auditor"], "groups": [] });
     let body = json!({ "subject": { "users": { "change_rights": rights } } });
-    let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");
+    let proposal = server.post(&ian, "/approvals", "p", &body).await.text("id");
     let mut changed_at = 0;
     for name in ["bob", "cyd"] {
         let signed = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
         let responded = server.post(&home.token(name), &path, "a", &signed).await;
-        changed_at = responded.body["position"].as_u64().unwrap();
+        changed_at = responded.body["log_position"].as_u64().unwrap();
     }
     let mut message = next(&mut socket).await;
-    while let Some(position) = message["payload"]["data"]["events"]["position"].as_u64() {
+    while let Some(position) = message["payload"]["data"]["logEntries"]["position"].as_u64() {
         assert!(position < changed_at, "{message}");
         message = next(&mut socket).await;
     }
-    assert!(message.to_string().contains("read_events"), "{message}");
+    assert!(message.to_string().contains("read_log_entries"), "{message}");
     drop(socket);
     server.stop().await;
 }
@@ -189,7 +195,7 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     server.post(&ian, "/accounts", "k", &body).await;
     let second = next(&mut socket).await;
-    let payload = second["payload"]["data"]["events"]["payload"].as_str().unwrap();
+    let payload = second["payload"]["data"]["logEntries"]["payload"].as_str().unwrap();
     assert!(payload.contains("account.opened"), "{payload}");
     // Once the token is revoked, the connection gets no more events and no responses.
     let me = server.get(&ian, "/me").await;
@@ -212,19 +218,15 @@ async fn the_examples_of_the_guide_work() {
     let request = payment(home.account, home.wallet, 5000, &home.allowed);
     server.post(&ian, "/transactions", "t", &request).await;
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    let client = account.body["account"]["client"].as_str().unwrap();
-    let variables = json!({ "client": client, "labeled": format!("client-{client}"), "after": 1 });
+    let client = account.body["client_id"].as_str().unwrap();
+    let variables = json!({ "client": client, "labeled": format!("client-{client}") });
     let bearer = format!("Bearer {ian}");
     let mut results = Vec::new();
     for block in guide.split("```graphql\n").skip(1) {
         let (query, _) = block.split_once("```").unwrap();
         let payload = json!({ "query": query, "variables": variables });
         let result = if query.starts_with("subscription") {
-            let mut socket = connect(&server).await;
-            send(&mut socket, json!({ "type": "connection_init", "payload": { "token": ian } }))
-                .await;
-            assert_eq!(next(&mut socket).await["type"], "connection_ack");
-            send(&mut socket, json!({ "id": "1", "type": "subscribe", "payload": payload })).await;
+            let mut socket = start_subscription(&server, &ian, payload).await;
             next(&mut socket).await["payload"].clone()
         } else {
             let headers = [("authorization", bearer.as_str())];
@@ -233,12 +235,13 @@ async fn the_examples_of_the_guide_work() {
         assert!(result["errors"].is_null() && result["data"].is_object(), "{query}: {result}");
         results.push(result["data"].clone());
     }
+    let oldest = server.list(&ian, "/events?limit=1").await.remove(0);
     server.stop().await;
     let [overview, activity, labeled, followed] = results.as_slice() else { panic!("{results:?}") };
     assert_eq!(overview["deposits"]["data"][0]["state"], "credited");
     assert_eq!(activity["accounts"]["data"][0]["transactions"]["data"][0]["amount"], "5000");
     assert_eq!(labeled["changeLabel"]["label"], "Example Ltd");
-    assert_eq!(followed["events"]["position"], 2);
+    assert_eq!(followed["events"]["id"], oldest["id"].as_str().unwrap());
 }
 
 #[tokio::test]
@@ -267,5 +270,36 @@ async fn the_schema_can_be_read_with_the_default_limits() {
     );
     let response = server.graphql(&home.token("eve"), &query).await;
     assert!(response["errors"].is_null(), "{response}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn introspection_and_waiting_are_bounded() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    // The shape of the query that GraphiQL and code generators send.
+    let reference = "kind name ofType { ".repeat(7) + "kind name" + &" }".repeat(7);
+    let standard = format!(
+        "{{ __schema {{ queryType {{ name }} types {{ kind name description \
+           fields {{ name description isDeprecated deprecationReason args {{ ...Input }} type {{ ...Ref }} }} \
+           inputFields {{ ...Input }} interfaces {{ ...Ref }} possibleTypes {{ ...Ref }} \
+           enumValues {{ name description isDeprecated deprecationReason }} }} }} }} \
+         fragment Input on __InputValue {{ name description defaultValue type {{ ...Ref }} }} \
+         fragment Ref on __Type {{ {reference} }}"
+    );
+    let described = server.graphql(&ian, &standard).await;
+    assert!(described["errors"].is_null(), "{}", described["errors"]);
+    let nested = "fields { type { ".repeat(5) + "name" + &" } }".repeat(5);
+    for query in [
+        format!("{{ __schema {{ types {{ {nested} }} }} }}"),
+        "{ a: events(wait: 1, limit: 1) { hasMore } b: events(wait: 1, limit: 1) { hasMore } }"
+            .to_owned(),
+        "subscription { a: events { id } b: events { id } }".to_owned(),
+    ] {
+        let refused = server.graphql(&ian, &query).await;
+        let message = refused["errors"][0]["message"].as_str().unwrap_or_default();
+        assert!(message.contains("at most"), "{query}: {refused}");
+    }
     server.stop().await;
 }

@@ -21,20 +21,20 @@ async fn a_client_has_accounts_of_only_one_kind() {
         let first = json!({ "asset": LTC, "kind": kind });
         let opened = server.post(&ian, "/accounts", kind, &first).await;
         assert_eq!(opened.body["kind"], kind, "{opened:?}");
-        let client = opened.text("client");
-        let shown = server.get(&ian, &format!("/clients/{client}")).await.body;
+        let client = opened.text("client_id");
+        let shown = server.get(&ian, &format!("/clients/{client}/details")).await.body;
         assert_eq!([&shown["client"]["kind"], &shown["accounts"][0]["kind"]], [kind, kind]);
-        let mixed = json!({ "asset": LTC, "kind": other, "client": client });
+        let mixed = json!({ "asset": LTC, "kind": other, "client_id": client });
         let refused = server.post(&ian, "/accounts", &format!("mixed-{kind}"), &mixed).await;
         refused.is_problem(422, "refused/account_state");
     }
     let default = server.post(&ian, "/accounts", "default", &json!({ "asset": LTC })).await;
     assert_eq!(default.body["kind"], "client");
     let mutation = format!(
-        "mutation {{ openAccount(idempotencyKey: \"g\", asset: \"{LTC}\", kind: \"house\") {{ kind }} }}"
+        "mutation {{ createAccount(idempotencyKey: \"g\", asset: \"{LTC}\", kind: \"house\") {{ kind }} }}"
     );
     let result = server.graphql(&ian, &mutation).await;
-    assert_eq!(result["data"]["openAccount"]["kind"], "house", "{result}");
+    assert_eq!(result["data"]["createAccount"]["kind"], "house", "{result}");
     let listed = server.get(&ian, "/accounts?kind=house").await;
     assert_eq!(listed.body["data"].as_array().unwrap().len(), 2);
     server.stop().await;

@@ -1,4 +1,4 @@
-//! Repeated requests get the first response again, whatever it was. A request counts as repeated if the same user sends
+//! Repeated requests get the first one's object, or its error. A request counts as repeated if the same user sends
 //! it with the same `Idempotency-Key`.
 
 use crate::home::{ServerHome, USERS, payment};
@@ -22,7 +22,7 @@ async fn a_repeated_request_gets_the_first_response_after_a_restart() {
     // Another user can use the same key for another request.
     let others = server.post(&cyd, "/accounts", "one", &body).await;
     assert_eq!(others.status, 201);
-    assert_ne!(others.body["account"], first.body["account"]);
+    assert_ne!(others.text("id"), first.text("id"));
     server.stop().await;
 }
 
@@ -36,18 +36,18 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
     let bearer = format!("bearer {ian}");
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "one")];
     let create = async |body: String| server.send("POST", "/api/v1/wallets", &headers, body).await;
-    let first = create(format!(r#"{{"network":"litecoin-regtest","key":"{key}"}}"#)).await;
+    let first = create(format!(r#"{{"network":"litecoin-regtest","key_id":"{key}"}}"#)).await;
     assert_eq!(first.status, 201, "{first:?}");
-    let again = create(format!(r#"{{ "key": "{key}", "network": "litecoin-regtest" }}"#)).await;
-    assert_eq!(again, first);
+    let again = create(format!(r#"{{ "key_id": "{key}", "network": "litecoin-regtest" }}"#)).await;
+    assert_eq!((again.status, again.text("id")), (201, first.text("id")));
     // A second wallet for the key is refused, and the refusal is repeated.
     let create = async |input: String| {
         let create = format!("createWallet(idempotencyKey: \"two\", {input})");
-        server.graphql(&ian, &format!("mutation {{ {create} {{ wallet }} }}")).await
+        server.graphql(&ian, &format!("mutation {{ {create} {{ id }} }}")).await
     };
-    let first = create(format!(r#"network: "litecoin-regtest", key: "{key}""#)).await;
+    let first = create(format!(r#"network: "litecoin-regtest", keyId: "{key}""#)).await;
     assert_eq!(first["errors"][0]["extensions"]["code"], "key_state", "{first}");
-    let again = create(format!(r#"key: "{key}", network: "litecoin-regtest""#)).await;
+    let again = create(format!(r#"keyId: "{key}", network: "litecoin-regtest""#)).await;
     let (repeated, original) =
         (&again["errors"][0]["extensions"], &first["errors"][0]["extensions"]);
     for field in ["code", "reason_code", "params"] {
@@ -68,10 +68,10 @@ async fn a_request_without_a_key_is_never_a_repetition() {
     let first = server.send("POST", "/api/v1/accounts", &headers, body).await;
     let second = server.send("POST", "/api/v1/accounts", &headers, body).await;
     assert_eq!((first.status, second.status), (201, 201), "{first:?}");
-    assert_ne!(first.text("account"), second.text("account"));
-    let mutation = r#"mutation { openAccount(asset: "litecoin-regtest/ltc") { account } }"#;
+    assert_ne!(first.text("id"), second.text("id"));
+    let mutation = r#"mutation { createAccount(asset: "litecoin-regtest/ltc") { id } }"#;
     let result = server.graphql(&ian, mutation).await;
-    assert!(result["data"]["openAccount"]["account"].is_string(), "{result}");
+    assert!(result["data"]["createAccount"]["id"].is_string(), "{result}");
     server.stop().await;
 }
 
@@ -121,7 +121,8 @@ async fn a_request_repeated_with_a_new_token_makes_no_second_payment() {
     let renewed = renewed(&home, "ian", &server.get(&ian, "/me").await.text("token"));
     assert_eq!(server.get(&ian, "/me").await.status, 401);
     let head = server.get(&renewed, "/log/head").await;
-    assert_eq!(server.post(&renewed, "/transactions", "t", &request).await, first);
+    let again = server.post(&renewed, "/transactions", "t", &request).await;
+    assert_eq!((again.status, again.text("id")), (202, first.text("id")));
     assert_eq!(server.get(&renewed, "/log/head").await, head, "nothing was appended");
     server.stop().await;
 }
@@ -132,7 +133,7 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let wallet = json!({ "network": "bitcoin-regtest", "key": home.hsm_key });
+    let wallet = json!({ "network": "bitcoin-regtest", "key_id": home.hsm_key });
     let refused = server.post(&ian, "/wallets", "w", &wallet).await;
     refused.is_problem(422, "refused/wallet_state");
     assert_eq!(server.post(&ian, "/wallets", "w", &wallet).await, refused);
@@ -154,7 +155,7 @@ async fn a_key_belongs_to_one_request() {
     server.post(&ian, "/accounts", "one", &asset("litecoin-regtest/ltc")).await;
     let reused = server.post(&ian, "/accounts", "one", &asset("bitcoin-regtest/btc")).await;
     reused.is_problem(422, "refused/idempotency_key_reused");
-    let elsewhere = json!({ "network": "litecoin-regtest", "key": home.free_key });
+    let elsewhere = json!({ "network": "litecoin-regtest", "key_id": home.free_key });
     let reused = server.post(&ian, "/wallets", "one", &elsewhere).await;
     reused.is_problem(422, "refused/idempotency_key_reused");
     server.stop().await;

@@ -41,13 +41,13 @@ async fn a_policy_can_have_thousands_of_destinations() {
     };
     policy["destinations"].as_array_mut().unwrap().extend((1..=5_000).map(payee));
     let proposal = json!({ "subject": { "policy_change": policy } });
-    let response = server.post(&ian, "/proposals", "p", &proposal).await;
+    let response = server.post(&ian, "/approvals", "p", &proposal).await;
     assert_eq!(response.status, 202, "{response:?}");
     // Signers keep open proposals in memory, so only policies can be so long.
     let bearer = format!("Bearer {ian}");
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "r")];
     let other = json!({ "subject": { "prove_reserves": {} } }).to_string() + &" ".repeat(65_536);
-    server.send("POST", "/api/v1/proposals", &headers, other).await.is_problem(413, "too-large");
+    server.send("POST", "/api/v1/approvals", &headers, other).await.is_problem(413, "too-large");
     server.stop().await;
 }
 
@@ -83,16 +83,16 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     let server = home.serve_with(limits).await;
     let (token, account) = token_for_one_client(&home, &server).await;
     let client = server.get(&token, &format!("/accounts/{account}")).await;
-    let client = client.body["account"]["client"].clone();
-    let body = json!({ "asset": "litecoin-regtest/ltc", "client": client });
+    let client = client.body["client_id"].clone();
+    let body = json!({ "asset": "litecoin-regtest/ltc", "client_id": client });
     assert_eq!(server.post(&token, "/accounts", "1", &body).await.status, 201);
     let refused = server.post(&token, "/accounts", "2", &body).await;
     refused.is_problem(429, "quota-exceeded");
     assert_eq!(refused.retry_after.as_deref(), Some("86400"));
     assert!(refused.text("detail").contains("`client_created_per_day`"), "{refused:?}");
     let mutation = format!(
-        "mutation {{ openAccount(idempotencyKey: \"3\", asset: \"litecoin-regtest/ltc\", client: {client}) \
-         {{ account }} }}"
+        "mutation {{ createAccount(idempotencyKey: \"3\", asset: \"litecoin-regtest/ltc\", clientId: {client}) \
+         {{ id }} }}"
     );
     let refused = server.graphql(&token, &mutation).await;
     assert_eq!(refused["errors"][0]["extensions"]["status"], 429, "{refused}");
@@ -103,7 +103,7 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     let response = server.post(&ian, "/transactions", "4", &pay).await;
     assert_eq!(server.post(&ian, "/accounts", "5", &body).await.status, 201);
     server.post(&ian, "/accounts", "6", &body).await.is_problem(429, "quota-exceeded");
-    let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
+    let cancel = format!("/transactions/{}/cancel", response.text("id"));
     assert_eq!(server.post(&ian, &cancel, "7", &json!({})).await.status, 200, "it stops a payment");
     server.stop().await;
 }
@@ -174,7 +174,7 @@ async fn one_callers_long_polls_delay_no_other_caller() {
     let eve = home.token("eve");
     let ian = home.token("ian");
     let last = server.get(&eve, "/log/head").await.body["position"].clone();
-    let path = format!("/events?after={last}&wait_s=20");
+    let path = format!("/log/entries?after={last}&wait_s=20");
     let mut polls: FuturesUnordered<_> = (0..8).map(|_| server.get(&eve, &path)).collect();
     // She can have a quarter of the places. So two requests wait, and the others are refused.
     for _ in 0..6 {

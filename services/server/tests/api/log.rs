@@ -14,7 +14,7 @@ async fn served_entries_can_be_checked_byte_by_byte() {
     let mut leaf = "0".repeat(64);
     let mut after = 0;
     loop {
-        let page = server.get(&eve, &format!("/events?limit=5&after={after}")).await;
+        let page = server.get(&eve, &format!("/log/entries?limit=5&after={after}")).await;
         for event in page.body["items"].as_array().unwrap() {
             let entry = event["entry"].as_str().unwrap();
             let parsed: serde_json::Value = serde_json::from_str(entry).unwrap();

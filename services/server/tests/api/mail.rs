@@ -66,7 +66,7 @@ async fn set_email(home: &ServerHome, server: &Running, name: &str, address: &st
 /// Asks for a payment that Ada, Bob and Cyd can vote, and returns its proposal.
 async fn request_payment(home: &ServerHome, server: &Running, key: &str) -> String {
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
-    server.post(&home.token("ian"), "/transactions", key, &body).await.text("proposal")
+    server.post(&home.token("ian"), "/transactions", key, &body).await.text("approval_id")
 }
 
 /// Waits until the job `mail` has an alert, and returns it.
@@ -216,8 +216,9 @@ async fn a_message_waits_while_the_mail_server_lacks_tls() {
     let proposal = request_payment(&home, &server, "first").await;
     let alert = mail_alert(&home, &server).await;
     assert_eq!(alert["subject"], "mail-server");
-    assert_eq!(alert["reason"]["code"], "mail_undeliverable");
-    assert!(alert["reason"]["message"].as_str().unwrap().contains("STARTTLS"), "{alert}");
+    let reason = &alert["unverified"]["reason"];
+    assert_eq!(reason["code"], "mail_undeliverable");
+    assert!(reason["message"].as_str().unwrap().contains("STARTTLS"), "{alert}");
     server.stop().await;
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&mail.config).await;
@@ -267,8 +268,8 @@ async fn only_the_initiator_names_a_proposed_user_and_only_once() {
         "id": "00000000-0000-4000-8000-000000000077", "roles": ["viewer"], "groups": [],
         "approval_keys": [], "invitation": null,
     }}}});
-    let opened = server.post(&ian, "/proposals", "enroll", &enroll).await;
-    let path = format!("/approvals/{}/contact", opened.body["proposal"].as_str().unwrap());
+    let opened = server.post(&ian, "/approvals", "enroll", &enroll).await;
+    let path = format!("/approvals/{}/contact", opened.text("id"));
     let vera = json!({ "name": "Vera", "email": "vera@example.com" });
     assert_eq!(server.post(&home.token("cyd"), &path, "k", &vera).await.status, 404);
     assert_eq!(server.post(&ian, &path, "k", &vera).await.status, 200);

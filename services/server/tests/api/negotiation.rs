@@ -49,7 +49,7 @@ async fn long_responses_are_compressed_if_the_caller_allows_it() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
-    let path = "/events?limit=3";
+    let path = "/log/entries?limit=3";
     let plain = get(&server, &eve, path, &[]).await.bytes().await.unwrap();
     for (accepted, encoding) in [
         ("br, gzip", "gzip"),

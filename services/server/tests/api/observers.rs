@@ -25,7 +25,7 @@ use uuid::Uuid;
 use crate::{
     home::{Running, ServerHome, cli, seeded, write_private},
     pages::proposal,
-    telling::{SECRET, receiver},
+    webhooks::{Receiver, SECRET},
 };
 
 const OBSERVER: UserId = UserId(Uuid::from_u128(0xb1));
@@ -108,7 +108,7 @@ impl AwaitedDeposit {
     /// Waits until a field of the deposit's row contains the text.
     async fn until(&self, server: &Running, token: &str, pointer: &str, expected: Value) {
         let id = self.id.to_string();
-        let matches = |row: &Value| row["deposit"] == id && row.pointer(pointer) == Some(&expected);
+        let matches = |row: &Value| row["id"] == id && row.pointer(pointer) == Some(&expected);
         for _ in 0..1000 {
             let page = server.get(token, "/deposits").await.body;
             if page["data"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
@@ -131,7 +131,8 @@ async fn a_deposit_is_credited_after_an_attestation() {
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
-    deposit.until(&server, &eve, "/state_reason/params/cause/params/missing", json!(1)).await;
+    let missing = "/unverified/state_reason/params/cause/params/missing";
+    deposit.until(&server, &eve, missing, json!(1)).await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
     assert_eq!(observers, json!([{ "service_account": OBSERVER, "last_entry_at": null }]));
 
@@ -216,10 +217,10 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
     let page = server.raw(&path, Some(&officer)).await.text();
     assert!(page.contains(&OBSERVER.to_string()), "{page}");
     let request = proposal(&page, "confirm_on_chain");
-    let proposed = server.post(&officer, "/proposals", "confirm", &request).await;
+    let proposed = server.post(&officer, "/approvals", "confirm", &request).await;
     assert_eq!(proposed.status, 202, "{proposed:?}");
 
-    let approval_path = format!("/approvals/{}", proposed.text("proposal"));
+    let approval_path = format!("/approvals/{}", proposed.text("id"));
     let approval = server.raw(&approval_path, Some(&home.token("bob"))).await.text();
     assert!(approval.contains("instead of the observers"), "{approval}");
     assert!(approval.contains(&deposit.content.to_string()), "{approval}");
@@ -253,19 +254,21 @@ async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
         cli(&["key", "new", "--out", &key_directory, "--passphrase-file", &passphrase]).unwrap();
     home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
     let server = home.serve_for_service_accounts("").await;
-    let (url, mut messages) = receiver().await;
+    let mut pager = Receiver::start().await;
     write_private(&home.path("pager.secret"), SECRET);
     let more = format!(
-        "{NODE}[[webhooks]]\nid = \"pager\"\nurl = \"{url}\"\nsecret_file = \"pager.secret\"\n\
-         allow_private = true\n"
+        "{NODE}[[webhooks]]\nid = \"pager\"\nurl = \"{}\"\nsecret_file = \"pager.secret\"\n\
+         allow_private = true\n",
+        pager.url
     );
     for _ in 0..2 {
         let refusal = observe(&home, &server.origin(), &more).await;
         assert!(refusal.contains("the log is wrong"), "{refusal}");
     }
-    let (_, message) = messages.try_recv().unwrap();
-    assert_eq!(message["type"], "alert.opened");
-    assert_eq!(message["data"]["ids"]["job"], "log");
-    assert!(messages.is_empty(), "a restart repeats no alert");
+    assert!(!pager.is_empty(), "the alert is delivered before the observer ends");
+    let event = pager.next_event(SECRET).await;
+    assert_eq!(event["type"], "alert.updated");
+    assert_eq!([&event["data"]["job"], &event["data"]["state"]], ["log", "open"]);
+    assert!(pager.is_empty(), "a restart repeats no alert");
     server.stop().await;
 }

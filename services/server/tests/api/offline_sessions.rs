@@ -27,9 +27,9 @@ async fn enroll(home: &ServerHome, server: &Running) {
         "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key, "label": "vault-1",
     });
     let request = json!({ "subject": { "signers": { "enroll": enroll } } });
-    let response = server.post(&home.token("ian"), "/proposals", "s", &request).await;
+    let response = server.post(&home.token("ian"), "/approvals", "s", &request).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let proposal = response.text("proposal");
+    let proposal = response.text("id");
     for name in ["bob", "cyd"] {
         let vote = server.signed(home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
@@ -120,8 +120,8 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
         let mut alerts = alerts.as_array().unwrap().iter();
         if let Some(alert) = alerts.find(|alert| alert["subject"] == SIGNER) {
             assert_eq!(alert["role"], "key_custodian");
-            assert_eq!(alert["label"], "vault-1");
-            assert_eq!(alert["reason"]["code"], "offline_session_overdue");
+            assert_eq!(alert["unverified"]["label"], "vault-1");
+            assert_eq!(alert["unverified"]["reason"]["code"], "offline_session_overdue");
             server.stop().await;
             return;
         }

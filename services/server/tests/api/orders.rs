@@ -1,14 +1,12 @@
-//! The requests of an accounting system: withdrawals with an external ID, book transfers, and accounts of its clients.
+//! The requests of an accounting system: withdrawals with an external ID, and accounts of its clients.
 
-use serde_json::{Map, Value, json};
-use strongroom_commands_testkit::BusExt as _;
+use serde_json::{Value, json};
 use strongroom_domain::Date;
 use uuid::Uuid;
 
 use crate::{
     attacks::token_for_one_client,
-    home::{Running, ServerHome, payment, write_private},
-    telling::{SECRET, receiver},
+    home::{ServerHome, payment},
 };
 
 fn today() -> Date {
@@ -21,32 +19,6 @@ fn withdrawal(home: &ServerHome) -> Value {
     body["external_id"] = json!("withdrawal-4711");
     body["order_date"] = json!(today());
     body
-}
-
-fn book_transfer(from: &Value, to: &Value) -> Value {
-    let book = json!({ "external_id": "trades", "order_date": today(), "from": from, "to": to });
-    json!({ "subject": { "book_transfer": book } })
-}
-
-/// A server whose policy lets two of the board approve book transfers.
-fn home_with_book_transfers() -> ServerHome {
-    let home = ServerHome::new();
-    home.with_bus(async |bus| {
-        bus.change_policy(|policy| {
-            policy.book_transfers = vec!["2 of board".parse().unwrap()];
-        })
-        .await;
-    });
-    home
-}
-
-async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
-    for name in ["bob", "cyd"] {
-        let vote = server.signed(home, name, proposal).await;
-        let path = format!("/approvals/{proposal}");
-        let given = server.post(&home.token(name), &path, proposal, &vote).await;
-        assert_eq!(given.status, 200, "{given:?}");
-    }
 }
 
 /// Returns `body` with one field added or replaced.
@@ -66,10 +38,11 @@ async fn a_repeated_order_returns_the_original_and_a_changed_one_conflicts() {
     let send = async |key: &str, body: &Value| server.post(&ian, "/transactions", key, body).await;
     let (first, second, third) = tokio::join!(send("1", &body), send("2", &body), send("3", &body));
     assert_eq!(first.status, 202, "{first:?}");
-    assert_eq!((&second.body, &third.body), (&first.body, &first.body));
+    let id = first.text("id");
+    assert_eq!([second.text("id"), third.text("id")], [id.as_str(); 2]);
     // After midnight, the default order date is another one.
     let later = with(&body, "order_date", Value::Null);
-    assert_eq!(send("4", &later).await.body, first.body);
+    assert_eq!(send("4", &later).await.text("id"), id);
     assert_eq!(server.post(&ian, "/transactions/preview", "-", &later).await.status, 200);
     for (field, value) in [
         ("amount", json!("5000")),
@@ -80,10 +53,10 @@ async fn a_repeated_order_returns_the_original_and_a_changed_one_conflicts() {
     ] {
         let conflict = send(field, &with(&later, field, value)).await;
         conflict.is_problem(422, "refused/external_id_conflict");
-        assert_eq!(conflict.body["transaction"], first.body["transaction"], "{field}");
+        assert_eq!(conflict.text("transaction_id"), id, "{field}");
     }
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["locked"], "50010000");
+    assert_eq!(account.body["locked"], "50010000");
     server.stop().await;
 }
 
@@ -94,12 +67,14 @@ async fn an_external_id_outlives_its_transfer_in_the_state() {
     let ian = home.token("ian");
     let body = with(&withdrawal(&home), "order_date", Value::Null);
     let first = server.post(&ian, "/transactions", "first", &body).await;
-    let cancel = format!("/transactions/{}/cancel", first.text("transaction"));
+    let cancel = format!("/transactions/{}/cancel", first.text("id"));
     assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
     server.stop().await;
     home.skip_eight_days();
     let server = home.serve().await;
-    assert_eq!(server.post(&ian, "/transactions", "second", &body).await.body, first.body);
+    let second = server.post(&ian, "/transactions", "second", &body).await;
+    assert_eq!(second.text("id"), first.text("id"));
+    assert_eq!(second.body["state"], "canceled");
     let changed = with(&body, "amount", json!("5000"));
     let conflict = server.post(&ian, "/transactions", "third", &changed).await;
     conflict.is_problem(422, "refused/external_id_conflict");
@@ -115,7 +90,7 @@ async fn a_repeated_order_gets_the_policys_refusal_again() {
     let first = server.post(&ian, "/transactions", "first", &body).await;
     let second = server.post(&ian, "/transactions", "second", &body).await;
     second.is_problem(422, "refused/destination_allowlist");
-    assert_eq!(second.body["transaction"], first.body["transaction"]);
+    assert_eq!(second.text("transaction_id"), first.text("transaction_id"));
     server.stop().await;
 }
 
@@ -125,7 +100,7 @@ async fn an_order_can_name_a_client_and_a_decimal_amount() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let account_path = format!("/accounts/{}", home.account);
-    let client = server.get(&ian, &account_path).await.body["account"]["client"].clone();
+    let client = server.get(&ian, &account_path).await.body["client_id"].clone();
     let body = json!({
         "external_id": "w-1", "client_id": client, "wallet_id": home.wallet, "max_fee_decimal": "0.0001",
         "asset": "litecoin-regtest/ltc", "amount_decimal": "0.25", "destination": home.allowed,
@@ -143,12 +118,12 @@ async fn an_order_can_name_a_client_and_a_decimal_amount() {
     }
     let first = send("first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
-    assert_eq!(server.get(&ian, &account_path).await.body["account"]["locked"], "25010000");
-    let another = json!({ "asset": "litecoin-regtest/ltc", "client": client });
+    assert_eq!(server.get(&ian, &account_path).await.body["locked"], "25010000");
+    let another = json!({ "asset": "litecoin-regtest/ltc", "client_id": client });
     assert!(server.post(&ian, "/accounts", "a", &another).await.status < 300);
     let ambiguous = send("second", &with(&body, "external_id", json!("w-2"))).await;
     assert_eq!(ambiguous.body["reason_code"], "client_has_several_accounts_in_asset");
-    assert_eq!(send("third", &body).await.body, first.body);
+    assert_eq!(send("third", &body).await.text("id"), first.text("id"));
     server.stop().await;
 }
 
@@ -169,8 +144,8 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
         preview.body["fee"].is_null() && preview.body["fee_unknown_reason"]["code"].is_string()
     );
     let requested = server.post(&ian, "/transactions", "t", &body).await;
-    let story = server.get(&ian, &format!("/transactions/{}", requested.text("transaction"))).await;
-    assert_eq!(&story.body["transaction"]["max_fee"], allowed);
+    let story = server.get(&ian, &format!("/transactions/{}", requested.text("id"))).await;
+    assert_eq!(&story.body["max_fee"], allowed);
     // If the fee comes out of a small amount, enough must be left for the payee.
     let mut small = payment(home.account, home.wallet, 50_000, &home.allowed);
     small["max_fee"] = Value::Null;
@@ -186,81 +161,13 @@ async fn the_initiator_calls_off_an_approved_payment() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let requested = server.post(&ian, "/transactions", "t", &withdrawal(&home)).await;
-    reach_quorum(&home, &server, &requested.text("proposal")).await;
-    let path = format!("/transactions/{}", requested.text("transaction"));
+    server.reach_quorum(&home, &requested.text("approval_id")).await;
+    let path = format!("/transactions/{}", requested.text("id"));
     let canceled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;
     assert_eq!(canceled.status, 200, "{canceled:?}");
-    assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "canceled");
+    assert_eq!(server.get(&ian, &path).await.body["state"], "canceled");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["locked"], "0");
-    server.stop().await;
-}
-
-#[tokio::test]
-async fn a_book_transfer_takes_effect_once() {
-    let home = home_with_book_transfers();
-    let server = home.serve().await;
-    let ian = home.token("ian");
-    let (limited, buyer) = token_for_one_client(&home, &server).await;
-    let seller = home.account.to_string();
-    let body = book_transfer(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
-    server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role_missing");
-    let first = server.post(&ian, "/proposals", "first", &body).await;
-    assert_eq!(first.status, 202, "{first:?}");
-    let open = server.get(&home.token("bob"), "/approvals").await;
-    assert_eq!(open.body["data"][0]["proposal"], first.body["proposal"]);
-    reach_quorum(&home, &server, &first.text("proposal")).await;
-    let second = server.post(&ian, "/proposals", "second", &body).await;
-    assert_eq!(second.body, first.body);
-    let mut changed = book_transfer(&json!({ &seller: "1" }), &json!({ &buyer: "1" }));
-    changed["subject"]["book_transfer"]["order_date"] = json!(today().minus(1));
-    let conflict = server.post(&ian, "/proposals", "third", &changed).await;
-    conflict.is_problem(422, "refused/external_id_conflict");
-    assert_eq!(conflict.body["proposal"], first.body["proposal"]);
-    assert_eq!(server.post(&ian, "/proposals", "first", &body).await, first);
-    let account = server.get(&ian, &format!("/accounts/{buyer}")).await;
-    assert_eq!(account.body["account"]["total"], "60000000");
-    server.stop().await;
-}
-
-/// The rules refuse it, because its accounts don't exist.
-#[tokio::test]
-async fn the_longest_book_transfer_fits_into_a_request() {
-    let home = home_with_book_transfers();
-    let server = home.serve().await;
-    let side = || {
-        let part = |_| (Uuid::now_v7().to_string(), json!(u128::MAX.to_string()));
-        Value::Object((0..500).map(part).collect::<Map<_, _>>())
-    };
-    let body = book_transfer(&side(), &side());
-    let response = server.post(&home.token("ian"), "/proposals", "b", &body).await;
-    response.is_problem(422, "refused/account_state");
-    server.stop().await;
-}
-
-#[tokio::test]
-async fn a_posting_tells_a_webhook_its_cause_and_amount() {
-    let home = home_with_book_transfers();
-    let (url, mut came) = receiver().await;
-    write_private(&home.path("erp.secret"), SECRET);
-    let config = format!(
-        "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
-         events = [\"account.posted\"]\nallow_private = true\npayload = true\nafter = 0\n"
-    );
-    let server = home.serve_with(&config).await;
-    let ian = home.token("ian");
-    let (_, credited) = came.recv().await.unwrap();
-    let deposit = &server.get(&ian, "/deposits").await.body["data"][0];
-    assert_eq!(credited["data"]["ids"]["deposit"], deposit["deposit"]);
-    assert_eq!(credited["data"]["payload"]["entries"][0]["amount"], deposit["amount"]);
-    let (_, buyer) = token_for_one_client(&home, &server).await;
-    let seller = home.account.to_string();
-    let body = book_transfer(&json!({ &seller: "7" }), &json!({ &buyer: "7" }));
-    let proposed = server.post(&ian, "/proposals", "b", &body).await;
-    reach_quorum(&home, &server, &proposed.text("proposal")).await;
-    let (_, booked) = came.recv().await.unwrap();
-    assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
-    assert_eq!(booked["data"]["payload"]["cause"]["book_transfer"]["external_id"], "trades");
+    assert_eq!(account.body["locked"], "0");
     server.stop().await;
 }
 
@@ -270,7 +177,7 @@ async fn a_deposit_is_hidden_from_other_clients() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let listed = &server.get(&ian, "/deposits").await.body["data"][0];
-    let path = format!("/deposits/{}", listed["deposit"].as_str().unwrap());
+    let path = format!("/deposits/{}", listed["id"].as_str().unwrap());
     assert_eq!(&server.get(&ian, &path).await.body, listed);
     let (limited, _) = token_for_one_client(&home, &server).await;
     server.get(&limited, &path).await.is_problem(404, "not-found");
@@ -281,7 +188,31 @@ async fn a_deposit_is_hidden_from_other_clients() {
 async fn a_mistyped_id_opens_no_client() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let body = json!({ "asset": "litecoin-regtest/ltc", "client": Uuid::now_v7().to_string() });
+    let body = json!({ "asset": "litecoin-regtest/ltc", "client_id": Uuid::now_v7().to_string() });
     server.post(&home.token("ian"), "/accounts", "a", &body).await.is_problem(404, "not-found");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_mistaken_field_is_named_and_changes_nothing() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let events = server.list(&ian, "/events?order=desc&limit=1").await;
+    for (field, value, blamed) in [
+        ("order_date", "2020-01-01", "order_date"),
+        ("order_date", "2999-01-01", "order_date"),
+        ("asset", "ethereum-dev/eth", "wallet_id"),
+    ] {
+        let mut order = payment(home.account, home.wallet, 5000, &home.allowed);
+        order[field] = value.into();
+        server.post(&ian, "/transactions", value, &order).await.is_invalid_field(blamed);
+    }
+    let positional = server.post(&ian, "/clients", "array", &json!(["user-1", null, null])).await;
+    positional.is_problem(400, "malformed");
+    let ghost =
+        json!({ "labeled": "client-11111111-1111-4111-8111-111111111111", "label": "ghost" });
+    server.post(&ian, "/labels", "ghost", &ghost).await.is_problem(404, "not-found");
+    assert_eq!(server.list(&ian, "/events?order=desc&limit=1").await, events);
     server.stop().await;
 }

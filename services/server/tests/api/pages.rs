@@ -10,7 +10,7 @@ use strongroom_domain::{
     governance::Role,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
 };
-use strongroom_projections::TRANSFERS;
+use strongroom_projections::{TRANSACTION, TRANSFERS};
 
 use crate::home::{ServerHome, admin, payment, user};
 
@@ -24,9 +24,9 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
     // Cyd can't vote on her own.
     for number in 0..100 {
         let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body()).await;
-        assert!(!own.text("proposal").is_empty());
+        assert!(!own.text("approval_id").is_empty());
     }
-    let proposal = server.post(&ian, "/transactions", "asked", &body()).await.text("proposal");
+    let proposal = server.post(&ian, "/transactions", "asked", &body()).await.text("approval_id");
     let page = server.raw("/approvals", Some(&cyd)).await.text();
     let (mine, _) = page.split_once("Waiting for others").unwrap();
     assert!(mine.contains(&format!("/approvals/{proposal}")), "{page}");
@@ -47,7 +47,7 @@ async fn users_are_named_beside_the_approval_message_until_erasure() {
     let server = home.serve().await;
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&home.token("cyd"), "/transactions", "asked", &body).await;
-    let proposal = response.text("proposal");
+    let proposal = response.text("approval_id");
     let read = async || {
         let page = server.raw(&format!("/approvals/{proposal}"), Some(&home.token("ada"))).await;
         page.text()
@@ -105,9 +105,9 @@ fn add_withdrawals(projections: &Path, copies: u32) {
     let time = "strftime('%Y-%m-%dT%H:%M:%f000Z', 1700000000 + n, 'unixepoch')";
     let client = format!("iif(n % 100, client, '{OTHER}')");
     // More are in progress than a list shows.
-    let state = "CASE WHEN n <= 100 THEN 'awaiting_approval' WHEN n <= 200 THEN 'signing'
+    let state = "CASE WHEN n <= 100 THEN 'pending_approval' WHEN n <= 200 THEN 'signing'
                  WHEN n <= 300 THEN 'signed' WHEN n <= 400 THEN 'broadcast'
-                 WHEN n % 10 = 0 THEN 'refused' ELSE 'confirmed' END";
+                 WHEN n % 10 = 0 THEN 'blocked' ELSE 'confirmed' END";
     let changes = [
         row,
         position,
@@ -123,7 +123,7 @@ fn add_withdrawals(projections: &Path, copies: u32) {
         ("changed_at", time),
     ];
     multiply(&db, "transfers", copies, &changes);
-    let state = ("state", "iif(n <= 100, 'open', 'fulfilled')");
+    let state = ("state", "iif(n <= 100, 'pending', 'completed')");
     multiply(&db, "proposals", copies, &[row, position, ("proposal", id), state]);
     let stream = format!("'transfer-' || {id}");
     multiply(&db, "entries", copies, &[row, position, ("stream", stream.as_str())]);
@@ -131,7 +131,11 @@ fn add_withdrawals(projections: &Path, copies: u32) {
 
 /// Lists of withdrawals with every filter and in every order, and the other pages of custody.
 fn paths(transfer: &Value) -> Vec<String> {
-    let text = |column: &str| transfer[column].as_str().unwrap_or("withdrawal-1").to_owned();
+    // Pages name columns, and `transfer` is an API object.
+    let text = |column: &str| {
+        let field = TRANSACTION.field_name(column).unwrap();
+        transfer[field].as_str().unwrap_or("withdrawal-1").to_owned()
+    };
     let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
     let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
     let more = [
@@ -183,13 +187,13 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     let server = home.serve().await;
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "asked", &body).await;
-    let path = format!("/transactions/{}", response.text("transaction"));
-    let transfer = server.get(&eve, &path).await.body["transaction"].clone();
+    let path = format!("/transactions/{}", response.text("id"));
+    let transfer = server.get(&eve, &path).await.body;
     server.stop().await;
     add_withdrawals(&home.path("data/read.db"), copies);
     let server = home.serve().await;
     let deposits = server.get(&eve, "/deposits").await;
-    let deposit = format!("/deposits/{}", deposits.body["data"][0]["deposit"].as_str().unwrap());
+    let deposit = format!("/deposits/{}", deposits.body["data"][0]["id"].as_str().unwrap());
     for path in paths(&transfer).into_iter().chain([deposit]) {
         let reader = if path.starts_with("/withdrawals/new") { &ian } else { &eve };
         let started = Instant::now();
@@ -208,7 +212,7 @@ async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
     let server = home.serve().await;
     let eve = home.token("eve");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
-    let client = account.body["account"]["client"].as_str().unwrap();
+    let client = account.body["client_id"].as_str().unwrap();
     let read = async |path: &str| server.raw(path, Some(&eve)).await.text();
     assert!(!read("/clients").await.contains(">Frozen<"));
     let freeze = json!({ "scope": { "client": client }, "reason": "A <b>theft</b>" });
@@ -300,7 +304,7 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
     let page = read(&format!("/compliance/client-statuses/new?{about}")).await;
     let request = proposal(&page, "set_client_status");
-    let refused = server.post(&officer, "/proposals", "status", &request).await;
+    let refused = server.post(&officer, "/approvals", "status", &request).await;
     // The policy has no classes of clients.
     refused.is_problem(422, "refused/client_status");
     server.stop().await;

@@ -47,9 +47,9 @@ async fn a_policy_file_is_proposed_as_the_next_version() {
     let policy = text(&policy);
     let user_config = text(&home.user_config("ian", &server.url));
     let propose = ["policy", "propose", &policy, "--config", &user_config];
-    let proposal = cli(&propose).unwrap()["proposal"].as_str().unwrap().to_owned();
-    let approval = server.get(&home.token("bob"), &format!("/approvals/{proposal}")).await;
-    let approval_message = approval.text("approval_message");
+    let proposal = cli(&propose).unwrap()["id"].as_str().unwrap().to_owned();
+    let approval = server.get(&home.token("bob"), &format!("/approvals/{proposal}/message")).await;
+    let approval_message = approval.text("message");
     assert!(approval_message.contains("pause"), "{approval_message}");
     server.stop().await;
 }

@@ -55,6 +55,7 @@ async fn bad_input_names_the_field_and_changes_nothing() {
         ("/accounts?order=newest", "order"),
         ("/transactions?state=odd", "state"),
         ("/events?limit=many", "limit"),
+        ("/log/entries?limit=many", "limit"),
         ("/log/head?limit=1", "limit"),
     ] {
         let response = server.get(&eve, path).await;
@@ -70,7 +71,9 @@ async fn missing_data_and_wrong_methods_have_different_errors() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
-    for list in ["accounts", "keys", "wallets", "transactions", "approvals"] {
+    for list in
+        ["accounts", "keys", "wallets", "transactions", "approvals", "book-transfers", "events"]
+    {
         let path = format!("/{list}/00000000-0000-7000-8000-00000000ffff");
         server.get(&eve, &path).await.is_problem(404, "not-found");
     }
@@ -102,18 +105,18 @@ async fn a_refusal_contains_the_rules_id() {
     overdrawn.is_problem(422, "refused/account_overdraw");
     // A key in an HSM has one address. Its account gets the same one again, and no other account
     // gets it.
-    let wallet = json!({ "network": "ethereum-dev", "key": home.hsm_key });
+    let wallet = json!({ "network": "ethereum-dev", "key_id": home.hsm_key });
     let wallet = server.post(&ian, "/wallets", "6", &wallet).await;
     let account =
         server.post(&ian, "/accounts", "7", &json!({ "asset": "ethereum-dev/eth" })).await;
-    let path = format!("/wallets/{}/addresses", wallet.text("wallet"));
-    let body = json!({ "account_id": account.body["account"] });
+    let path = format!("/wallets/{}/addresses", wallet.text("id"));
+    let body = json!({ "account_id": account.body["id"] });
     let first = server.post(&ian, &path, "8", &body).await;
     assert!(first.text("address").starts_with("0x"), "{first:?}");
     let second = server.post(&ian, &path, "9", &body).await;
     assert_eq!((second.status, second.text("address")), (first.status, first.text("address")));
     let other = server.post(&ian, "/accounts", "10", &json!({ "asset": "ethereum-dev/eth" })).await;
-    let body = json!({ "account_id": other.body["account"] });
+    let body = json!({ "account_id": other.body["id"] });
     let refused = server.post(&ian, &path, "11", &body).await;
     refused.is_problem(422, "refused/wallet_single_address");
     server.stop().await;

@@ -63,7 +63,7 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
     let policy = policy(&server, &home).await;
     let bob = home.token("bob");
     let (size, _) = covered(&server, &home, &policy).await;
-    let page = server.get(&bob, "/events?limit=100").await;
+    let page = server.get(&bob, "/log/entries?limit=100").await;
     for event in page.body["items"].as_array().unwrap() {
         let position = event["position"].as_u64().unwrap();
         let told = server.raw(&format!("/api/v1/receipts/{position}"), Some(&bob)).await;
@@ -94,11 +94,11 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
     let eve = home.token("eve");
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&home.token("ian"), "/transactions", "t", &body).await;
-    let proposal = response.text("proposal");
+    let proposal = response.text("approval_id");
     let vote = server.signed(&home, "bob", &proposal).await;
     server.post(&home.token("bob"), &format!("/approvals/{proposal}"), "a", &vote).await;
-    let path = format!("/transactions/{}", response.text("transaction"));
-    let story = server.get(&eve, &path).await;
+    let path = format!("/transactions/{}", response.text("id"));
+    let story = server.get(&eve, &format!("{path}/details")).await;
     let told = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;
     assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
     let receipts = Receipt::read_all(&told.text()).unwrap();
@@ -130,7 +130,7 @@ async fn the_server_checks_controls_by_itself() {
         report.is_problem(503, "unavailable");
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     };
-    let first = server.get(&eve, "/events?limit=1").await;
+    let first = server.get(&eve, "/log/entries?limit=1").await;
     assert_eq!(report["log"]["genesis"], first.body["items"][0]["leaf"]);
     assert!(report["controls"].as_array().unwrap().len() > 20);
     server.stop().await;

@@ -57,14 +57,14 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     let ian = home.token("ian");
     let post = async |path: &str, key: &str, body: Value| server.post(&ian, path, key, &body).await;
     let wallet =
-        post("/wallets", "1", json!({ "network": "ethereum-dev", "key": home.hsm_key })).await;
+        post("/wallets", "1", json!({ "network": "ethereum-dev", "key_id": home.hsm_key })).await;
     let gas = post("/accounts", "2", json!({ "asset": "ethereum-dev/eth" })).await;
     let account =
-        post("/accounts", "3", json!({ "asset": USDC, "client": gas.text("client") })).await;
+        post("/accounts", "3", json!({ "asset": USDC, "client_id": gas.text("client_id") })).await;
     let withdrawal = json!({
         "external_id": "w-1",
-        "account_id": account.text("account"), "fee_account_id": gas.text("account"),
-        "wallet_id": wallet.text("wallet"), "asset": USDC, "amount": "6520000",
+        "account_id": account.text("id"), "fee_account_id": gas.text("id"),
+        "wallet_id": wallet.text("id"), "asset": USDC, "amount": "6520000",
         "destination": RECIPIENT, "max_fee": "10000",
     });
     let denied = post("/transactions", "4", withdrawal).await;
@@ -74,16 +74,17 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
     let (code, params) = (&denied.body["reason_code"], &denied.body["params"]);
     let reason = json!({ "code": code, "params": params, "message": detail });
 
-    let stored = server.get(&ian, &format!("/transactions/{}", denied.text("transaction"))).await;
-    assert_eq!(stored.body["transaction"]["reason"], reason);
-    let verdicts = stored.body["transaction"]["decision"]["verdicts"].as_array().unwrap();
+    let path = format!("/transactions/{}/details", denied.text("transaction_id"));
+    let stored = server.get(&ian, &path).await;
+    assert_eq!(stored.body["transaction"]["failure"], reason);
+    let verdicts = stored.body["decision"]["verdicts"].as_array().unwrap();
     let verdict = verdicts.iter().find(|verdict| verdict["rule"] == "amounts-usdc").unwrap();
     assert_eq!(verdict["reason"]["code"], "above_highest_tier");
     let amount = json!({ "asset": USDC, "amount": "6520000", "amount_decimal": "6.520000" });
     assert_eq!(verdict["reason"]["params"]["amount"], amount);
-    let query = "{ transactions(limit: 1) { data { reason { code params message } } } }";
+    let query = "{ transactions(limit: 1) { data { failure { code params message } } } }";
     let listed = server.graphql(&ian, query).await;
-    assert_eq!(listed["data"]["transactions"]["data"][0]["reason"], reason, "{listed}");
+    assert_eq!(listed["data"]["transactions"]["data"][0]["failure"], reason, "{listed}");
     server.stop().await;
 }
 
@@ -92,20 +93,21 @@ async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let body = json!({ "network": "ethereum-dev", "key": home.hsm_key, "label": "Main treasury" });
-    let wallet = server.post(&ian, "/wallets", "1", &body).await.text("wallet");
+    let body =
+        json!({ "network": "ethereum-dev", "key_id": home.hsm_key, "label": "Main treasury" });
+    let wallet = server.post(&ian, "/wallets", "1", &body).await.text("id");
     let ether = json!({ "asset": "ethereum-dev/eth" });
     let owner = server.post(&ian, "/accounts", "2", &ether).await;
     let other = server.post(&ian, "/accounts", "3", &ether).await;
     // The owner takes the only address of the HSM key.
     let path = format!("/wallets/{wallet}/addresses");
-    server.post(&ian, &path, "4", &json!({ "account_id": owner.text("account") })).await;
+    server.post(&ian, &path, "4", &json!({ "account_id": owner.text("id") })).await;
 
     let out = home.path("limited.token");
     let grant = ["--user", &user("ian").to_string(), "--role", "initiator"];
-    let scope = ["--client", &other.text("client"), "--out", out.to_str().unwrap()];
+    let scope = ["--client", &other.text("client_id"), "--out", out.to_str().unwrap()];
     home.say_token("issue", &[grant, scope].concat()).unwrap();
-    let body = json!({ "account_id": other.text("account") });
+    let body = json!({ "account_id": other.text("id") });
     for (name, may_read_label) in [("ian", true), ("limited", false)] {
         let refused = server.post(&home.token(name), &path, name, &body).await;
         refused.is_problem(422, "refused/wallet_single_address");

@@ -21,7 +21,7 @@ const ID: &str = "00000000-0000-7000-8000-00000000ffff";
 /// Fills a route's parameters with values for which there is nothing.
 fn concrete(path: &str) -> String {
     let path = path.replace("{id}", ID).replace("{proposal}", ID).replace("{level}", "0");
-    let path = path.replace("{message}", "msg_1").replace("{name}", "nothing");
+    let path = path.replace("{name}", "nothing");
     path.replace("{position}", "999999").replace("{*index}", "999")
 }
 
@@ -87,7 +87,7 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
     for variant in subject["oneOf"].as_array().unwrap() {
         let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
         let body = json!({ "subject": { kind: question["examples"][0] } });
-        let response = server.post(&home.token("ian"), "/proposals", kind, &body).await;
+        let response = server.post(&home.token("ian"), "/approvals", kind, &body).await;
         let name = format!("propose_{kind}");
         let problem = &response.body;
         let is_refused = problem["reason_code"] == "operation_requires_role"
@@ -198,9 +198,10 @@ fn every_field_is_described() {
 fn needs_no_key(path: &str) -> bool {
     let parts = ["/preview", "/resend", "/sign-in/", "/enrollment", "/session/", "/passkeys"];
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
+        || path.starts_with("/api/v1/webhook-endpoints")
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")
-        || ["/api/v1/me/email", "/api/v1/contacts/{id}", "/api/v1/approvals/{proposal}/contact"]
+        || ["/api/v1/me/email", "/api/v1/contacts/{id}", "/api/v1/approvals/{id}/contact"]
             .contains(&path)
 }
 

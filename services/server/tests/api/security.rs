@@ -9,7 +9,7 @@ async fn the_server_refuses_a_protocol_version_that_it_does_not_know() {
     let server = home.serve().await;
     let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
     let body = json!({ "subject": { "users": { "change_protocol_version": { "protocol_version": protocol_version } } } });
-    let response = server.post(&home.token("ian"), "/proposals", "p", &body).await;
+    let response = server.post(&home.token("ian"), "/approvals", "p", &body).await;
     assert_eq!(response.body["code"], "protocol_version", "{response:?}");
     server.stop().await;
 }
@@ -118,7 +118,7 @@ async fn signers_show_whether_their_build_is_admitted() {
 
     let builds = json!({ "7e".repeat(32): "1.0.0" });
     let body = json!({ "subject": { "users": { "change_builds": { "builds": builds } } } });
-    let proposal = server.post(&home.token("ian"), "/proposals", "p", &body).await.text("proposal");
+    let proposal = server.post(&home.token("ian"), "/approvals", "p", &body).await.text("id");
     for name in ["bob", "cyd"] {
         let vote = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");

@@ -1,6 +1,6 @@
 //! Statements of accounts, and the receipts of their lines, after a book transfer between two clients.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network,
@@ -91,21 +91,21 @@ async fn a_client_gets_the_receipts_of_their_own_lines_only() {
     let statement = server.get(&buyer, &format!("/accounts/{BUYERS_ACCOUNT}/statement")).await;
     assert_eq!(server.get(&buyer, "/postings").await.body["data"], statement.body["data"]);
     let line = &statement.body["data"][0];
-    let text = server.raw(line["receipt"].as_str().unwrap(), Some(&buyer)).await.text();
+    let receipt_path = |line: &Value| format!("/postings/{}/receipt", line["id"].as_str().unwrap());
+    let text = server.raw(&format!("/api/v1{}", receipt_path(line)), Some(&buyer)).await.text();
     let receipt: Receipt = text.parse().unwrap();
     let checked = receipt.verify(&policy(&server, &home).await).unwrap();
     let [event] = checked.elements() else { panic!("{text}") };
     let event = str::from_utf8(event).unwrap();
     assert!(event.starts_with(&format!("[\"account-{BUYERS_ACCOUNT}\",\"account.posted\"")));
     assert!(!event.contains(&home.account.to_string()), "{event}");
-    // The command, the approval, the quorum and the seller's posting come before the buyer's.
-    let position = &line["position"];
-    for number in 0..line["number"].as_u64().unwrap() {
-        let path = format!("/postings/{position}/receipt?event={number}");
-        server.get(&buyer, &path).await.is_problem(404, "not-found");
-    }
     let sellers = format!("/accounts/{}/statement", home.account);
     server.get(&buyer, &sellers).await.is_problem(404, "not-found");
+    // The seller's posting is in the same entry as the buyer's.
+    let position = line["log_position"].as_u64().unwrap();
+    let debit = server.list(&home.token("eve"), &sellers).await.pop().unwrap();
+    assert_eq!(debit["log_position"], position);
+    server.get(&buyer, &receipt_path(&debit)).await.is_problem(404, "not-found");
     assert_eq!(server.get(&buyer, &format!("/receipts/{position}")).await.status, 403);
     server.stop().await;
 }

@@ -62,29 +62,30 @@ async fn credentials_from_before_a_suspension_never_work_again() {
     browser.enter(reply);
     let withdrawal = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let requested = server.post(&home.token("ian"), "/transactions", "a", &withdrawal).await;
-    let path = format!("/approvals/{}", requested.text("proposal"));
-    approve(&home, &server, &["bob"], &requested.text("proposal")).await;
+    let path = format!("/approvals/{}", requested.text("approval_id"));
+    approve(&home, &server, &["bob"], &requested.text("approval_id")).await;
 
     suspend(&home, &server, "bob");
     browser.get("/me").await.is_problem(401, "unauthenticated");
     let stolen = home.token("bob");
-    for path in [path.as_str(), "/accounts", "/transactions"] {
+    for path in [path.as_str(), &format!("{path}/message"), "/accounts", "/transactions"] {
         assert_eq!(server.get(&stolen, path).await.status, 403, "{path}");
     }
-    let result = server.graphql(&stolen, "{ accounts { data { account } } }").await;
+    let result = server.graphql(&stolen, "{ accounts { data { id } } }").await;
     assert!(result["data"]["accounts"].is_null(), "{result}");
     assert_eq!(server.get(&stolen, "/me").await.body["suspended"], true);
     // Bob's vote no longer counts, so one more approval is not a quorum.
-    approve(&home, &server, &["cyd"], &requested.text("proposal")).await;
-    let shown = server.get(&home.token("ada"), &path).await.body.to_string();
-    assert!(shown.contains(&format!(r#""lapsed_voters":["{}"]"#, user("bob"))), "{shown}");
-    assert!(shown.contains(r#""state":"open""#), "{shown}");
+    approve(&home, &server, &["cyd"], &requested.text("approval_id")).await;
+    let shown = server.get(&home.token("ada"), &path).await.body;
+    assert_eq!(shown["unverified"]["lapsed_voter_ids"], json!([user("bob")]), "{shown}");
+    assert_eq!(shown["state"], "pending", "{shown}");
 
     let proposal = user_command(&home, &server, "ian", &["reinstate", &user("bob").to_string()]);
-    approve(&home, &server, &["ada", "cyd"], proposal["proposal"].as_str().unwrap()).await;
+    approve(&home, &server, &["ada", "cyd"], proposal["id"].as_str().unwrap()).await;
     assert_eq!(server.get(&stolen, "/me").await.status, 401);
     browser.get("/me").await.is_problem(401, "unauthenticated");
-    clock.pass(1);
+    // The log dated the reinstatement by the real clock.
+    clock.overtake_real_time();
     let reply = browser.sign_in("bob").await;
     browser.enter(reply);
     assert_eq!(browser.get("/me").await.good()["suspended"], false);
@@ -100,10 +101,10 @@ async fn approvers_remove_an_officer_who_has_suspended_everyone_else() {
     for name in ["bob", "cyd"] {
         suspend(&home, &server, name);
     }
-    approve(&home, &server, &["ada"], &requested.text("proposal")).await;
-    let path = format!("/transactions/{}", requested.text("transaction"));
+    approve(&home, &server, &["ada"], &requested.text("approval_id")).await;
+    let path = format!("/transactions/{}", requested.text("id"));
     let story = server.get(&home.token("ian"), &path).await.body;
-    assert_eq!(story["transaction"]["state"], "awaiting_approval", "{story}");
+    assert_eq!(story["state"], "pending_approval", "{story}");
     for name in ["ian", "kim"] {
         suspend(&home, &server, name);
     }
@@ -111,7 +112,7 @@ async fn approvers_remove_an_officer_who_has_suspended_everyone_else() {
     assert_eq!(refused.status, 403, "{refused:?}");
 
     let demotion = user_command(&home, &server, "ian", &["demote", &user("ada").to_string()]);
-    let demotion = demotion["proposal"].as_str().unwrap();
+    let demotion = demotion["id"].as_str().unwrap();
     let listed = user_command(&home, &server, "bob", &["suspensions"]);
     assert_eq!(listed[0]["officer_removals"], json!([demotion]), "{listed}");
     approve(&home, &server, &["bob", "cyd"], demotion).await;
@@ -122,7 +123,7 @@ async fn approvers_remove_an_officer_who_has_suspended_everyone_else() {
     let ids = ["bob", "cyd", "ian", "kim"].map(|name| user(name).to_string());
     let arguments = [&["reinstate"], &ids.each_ref().map(String::as_str)[..]].concat();
     let proposal = user_command(&home, &server, "ian", &arguments);
-    approve(&home, &server, &["bob", "cyd"], proposal["proposal"].as_str().unwrap()).await;
+    approve(&home, &server, &["bob", "cyd"], proposal["id"].as_str().unwrap()).await;
     issue_token(&home, "new", "ian", "initiator");
     assert_eq!(user_command(&home, &server, "new", &["suspensions"]), json!([]));
     let withdrawal = payment(home.account, home.wallet, 1_000_000, &home.allowed);

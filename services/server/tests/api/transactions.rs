@@ -12,24 +12,25 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let id = response.text("transaction");
-    let proposal = response.text("proposal");
+    let id = response.text("id");
+    let proposal = response.text("approval_id");
     let sign = format!("/transactions/{id}/sign");
     let early = server.post(&ian, &sign, "early", &json!({})).await;
-    assert_eq!(early.body["state"], "awaiting_approval", "{early:?}");
+    assert_eq!(early.body["state"], "pending_approval", "{early:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     // The amount, and the most that the fee may be.
-    assert_eq!(account.body["account"]["locked"], "1010000");
+    assert_eq!(account.body["locked"], "1010000");
     let path = format!("/approvals/{proposal}");
     for (name, reached) in [("bob", false), ("cyd", true)] {
         let vote = server.signed(&home, name, &proposal).await;
         let given = server.post(&home.token(name), &path, "a", &vote).await;
-        assert_eq!(given.body["quorum_reached"], reached, "{given:?}");
+        let states: &[&str] = if reached { &["approved", "completed"] } else { &["pending"] };
+        assert!(states.contains(&given.text("state").as_str()), "{given:?}");
     }
     let report = server.post(&ian, &sign, "-", &json!({})).await;
     assert_eq!((report.status, &report.body["state"]), (200, &json!("approved")), "{report:?}");
-    let story = server.get(&eve, &format!("/transactions/{id}")).await;
-    assert_eq!(story.body["proposal"]["votes"].as_array().unwrap().len(), 2);
+    let story = server.get(&eve, &format!("/transactions/{id}/details")).await;
+    assert_eq!(story.body["approval"]["votes"].as_array().unwrap().len(), 2);
     let kinds: Vec<_> = story.body["entries"]
         .as_array()
         .unwrap()
@@ -58,9 +59,9 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["locked"], "1000000");
-    let story = server.get(&eve, &format!("/transactions/{}", response.text("transaction"))).await;
-    assert_eq!(story.body["transaction"]["subtract_fee"], true);
+    assert_eq!(account.body["locked"], "1000000");
+    let story = server.get(&eve, &format!("/transactions/{}", response.text("id"))).await;
+    assert_eq!(story.body["subtract_fee"], true);
     server.stop().await;
 }
 
@@ -73,8 +74,8 @@ async fn an_address_from_a_qr_code_is_recorded_in_one_spelling() {
     let body = payment(home.account, home.wallet, 1_000_000, &scanned);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let story = server.get(&ian, &format!("/transactions/{}", response.text("transaction"))).await;
-    assert_eq!(story.body["transaction"]["destination"], json!(home.allowed));
+    let story = server.get(&ian, &format!("/transactions/{}", response.text("id"))).await;
+    assert_eq!(story.body["destination"], json!(home.allowed));
     server.stop().await;
 }
 
@@ -87,17 +88,17 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let body = payment(home.account, home.wallet, 5000, &home.stranger);
     let refused = server.post(&ian, "/transactions", "t", &body).await;
     refused.is_problem(422, "refused/destination_allowlist");
-    let id = refused.text("transaction");
-    let story = server.get(&eve, &format!("/transactions/{id}")).await;
-    assert_eq!(story.body["transaction"]["state"], "refused");
-    assert_eq!(story.body["transaction"]["code"], "destination_allowlist");
-    let verdicts = story.body["transaction"]["decision"]["verdicts"].as_array().unwrap();
+    let id = refused.text("transaction_id");
+    let story = server.get(&eve, &format!("/transactions/{id}/details")).await;
+    assert_eq!(story.body["transaction"]["state"], "blocked");
+    assert_eq!(story.body["transaction"]["failure_code"], "destination_allowlist");
+    let verdicts = story.body["decision"]["verdicts"].as_array().unwrap();
     // The three rules of the policy, and the five that hold under every policy.
     assert_eq!(verdicts.len(), 8);
     let sign = format!("/transactions/{id}/sign");
     server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer_state");
-    let listed = server.get(&eve, "/transactions?state=refused").await;
-    assert_eq!(listed.body["data"][0]["transaction"], id);
+    let listed = server.get(&eve, "/transactions?state=blocked").await;
+    assert_eq!(listed.body["data"][0]["id"], id);
     assert_eq!(server.raw("/metrics", Some(&eve)).await.status, 404, "only `monitor` has them");
     let counted = "strongroom_commands_not_done_total{reason=\"destination_allowlist\"} 1";
     assert!(server.metrics().await.contains(counted));
@@ -135,16 +136,18 @@ async fn a_canceled_payment_has_no_hold() {
     let cyd = home.token("cyd");
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&ian, "/transactions", "t", &body).await;
-    let path = format!("/transactions/{}/cancel", response.text("transaction"));
+    let path = format!("/transactions/{}/cancel", response.text("id"));
     let stranger = server.post(&cyd, &path, "c", &json!({})).await;
     stranger.is_problem(422, "refused/not_the_initiator");
     let canceled = server.post(&ian, &path, "c", &json!({})).await;
     assert_eq!(canceled.status, 200, "{canceled:?}");
-    assert_eq!(server.post(&ian, &path, "c", &json!({})).await, canceled);
+    let repeated = server.post(&ian, &path, "c", &json!({})).await;
+    assert_eq!((repeated.status, repeated.text("id")), (200, response.text("id")));
+    assert_eq!([&canceled.body["state"], &repeated.body["state"]], ["canceled"; 2]);
     let again = server.post(&ian, &path, "d", &json!({})).await;
     again.is_problem(422, "refused/transfer_state");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["locked"], "0");
+    assert_eq!(account.body["locked"], "0");
     server.stop().await;
 }
 
@@ -161,9 +164,9 @@ async fn the_governance_quorum_changes_the_policy() {
     });
     policy["destinations"].as_array_mut().unwrap().push(stranger);
     let proposal = json!({ "subject": { "policy_change": policy } });
-    let response = server.post(&ian, "/proposals", "p", &proposal).await;
+    let response = server.post(&ian, "/approvals", "p", &proposal).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let proposal = response.text("proposal");
+    let proposal = response.text("id");
     for name in ["bob", "cyd"] {
         let vote = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
@@ -180,7 +183,7 @@ async fn the_governance_quorum_changes_the_policy() {
     policy["version"] = 3.into();
     policy["destinations"][0]["address"] = "rltc1wrong".into();
     let proposal = json!({ "subject": { "policy_change": policy } });
-    let wrong = server.post(&ian, "/proposals", "q", &proposal).await;
+    let wrong = server.post(&ian, "/approvals", "q", &proposal).await;
     wrong.is_problem(422, "refused/address_invalid");
     server.stop().await;
 }

@@ -14,16 +14,16 @@ async fn a_read_contains_every_earlier_write() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
-    let body = json!({ "network": "litecoin-regtest", "key": home.free_key, "tier": "hot" });
+    let body = json!({ "network": "litecoin-regtest", "key_id": home.free_key, "tier": "hot" });
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
-    let wallet = server.get(&eve, &format!("/wallets/{}", created.text("wallet"))).await;
+    let wallet = server.get(&eve, &format!("/wallets/{}/details", created.text("id"))).await;
     assert_eq!(wallet.body["wallet"]["network"], "litecoin-regtest");
     assert_eq!(wallet.body["addresses"], json!([]));
     let wallets = server.get(&eve, "/wallets").await;
     assert_eq!(wallets.body["data"].as_array().unwrap().len(), 2);
     let key = server.get(&eve, &format!("/keys/{}", home.free_key)).await;
-    assert_eq!(key.body["wallets"], json!([created.body["wallet"]]));
+    assert_eq!(key.body["wallets"], json!([created.body["id"]]));
     assert_eq!((&key.body["state"], &key.body["threshold"]), (&json!("active"), &json!(2)));
     server.stop().await;
 }
@@ -43,11 +43,11 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     assert_eq!(created.status, 201, "{created:?}");
     server.stop().await;
     let server = home.serve().await;
-    let path = format!("/wallets/{}", created.text("wallet"));
+    let path = format!("/wallets/{}", created.text("id"));
     let wallet = server.get(&ian, &path).await;
-    assert_eq!(wallet.body["wallet"]["state"], "pending_approval");
-    assert_eq!(wallet.body["wallet"]["label"], "Hot");
-    assert_eq!(wallet.body["wallet"]["proposal"], created.text("proposal"));
+    assert_eq!(wallet.body["state"], "pending_approval");
+    assert_eq!(wallet.body["label"], "Hot");
+    assert_eq!(wallet.body["approval_id"], created.text("approval_id"));
     let body = json!({ "account_id": home.account });
     let early = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
     assert_eq!(early.body["reason_code"], "wallet_not_yet_active");
@@ -60,28 +60,28 @@ async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let body = json!({ "external_id": "user-17" });
-    let client = server.post(&ian, "/clients", "c1", &body).await.text("client");
-    assert_eq!(server.post(&ian, "/clients", "c2", &body).await.text("client"), client);
+    let client = server.post(&ian, "/clients", "c1", &body).await.text("id");
+    assert_eq!(server.post(&ian, "/clients", "c2", &body).await.text("id"), client);
     let house = json!({ "external_id": "user-17", "kind": "house" });
     let conflict = server.post(&ian, "/clients", "c3", &house).await;
     conflict.is_problem(422, "refused/external_id_conflict");
     let found = server.get(&ian, "/clients?external_id=user-17").await;
-    assert_eq!(found.body["data"][0]["client"], client);
+    assert_eq!(found.body["data"][0]["id"], client);
 
-    let body = json!({ "network": "litecoin-regtest", "key": home.free_key });
-    let wallet = server.post(&ian, "/wallets", "w1", &body).await.text("wallet");
+    let body = json!({ "network": "litecoin-regtest", "key_id": home.free_key });
+    let wallet = server.post(&ian, "/wallets", "w1", &body).await.text("id");
     let path = format!("/wallets/{wallet}/addresses");
     let owner = json!({ "client_id": client });
     let first = server.post(&ian, &path, "a1", &owner).await;
     let second = server.post(&ian, &path, "a2", &owner).await;
     assert_eq!([first.text("path"), second.text("path")], ["0/1", "0/2"]);
-    assert_eq!(first.text("account"), second.text("account"));
+    assert_eq!(first.text("account_id"), second.text("account_id"));
     let ownerless = server.post(&ian, &path, "a3", &json!({})).await;
     ownerless.is_problem(400, "malformed");
     assert_eq!(ownerless.body["params"]["field"], "client_id");
 
-    let body = json!({ "network": "ethereum-dev", "key": home.hsm_key });
-    let wallet = server.post(&ian, "/wallets", "w2", &body).await.text("wallet");
+    let body = json!({ "network": "ethereum-dev", "key_id": home.hsm_key });
+    let wallet = server.post(&ian, "/wallets", "w2", &body).await.text("id");
     let refused = server.post(&ian, &format!("/wallets/{wallet}/addresses"), "a4", &owner).await;
     refused.is_problem(422, "refused/wallet_single_address");
     server.stop().await;
@@ -94,28 +94,28 @@ async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     let ian = home.token("ian");
     let eve = home.token("eve");
     let body =
-        json!({ "network": "litecoin-regtest", "key": home.free_key, "label": "Hot Litecoin" });
+        json!({ "network": "litecoin-regtest", "key_id": home.free_key, "label": "Hot Litecoin" });
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
-    assert_eq!(server.post(&ian, "/wallets", "w", &body).await.body, created.body, "a repetition");
-    let wallet = server.get(&eve, &format!("/wallets/{}", created.text("wallet"))).await;
-    assert_eq!(wallet.body["wallet"]["label"], "Hot Litecoin");
-    let labeled = format!("wallet-{}", created.text("wallet"));
+    assert_eq!(server.post(&ian, "/wallets", "w", &body).await.text("id"), created.text("id"));
+    let wallet = server.get(&eve, &format!("/wallets/{}", created.text("id"))).await;
+    assert_eq!(wallet.body["label"], "Hot Litecoin");
+    let labeled = format!("wallet-{}", created.text("id"));
     let other = json!({ "labeled": labeled, "label": "Cold storage" });
     server.post(&ian, "/labels", "l", &other).await.is_problem(422, "refused/label_state");
     let proposal = json!({ "subject": { "rename": other } });
-    assert_eq!(server.post(&ian, "/proposals", "m", &proposal).await.status, 202);
+    assert_eq!(server.post(&ian, "/approvals", "m", &proposal).await.status, 202);
     let hidden = json!({ "labeled": labeled, "label": "Cold\u{202e}" });
     server.post(&ian, "/labels", "n", &hidden).await.is_problem(400, "malformed");
     let body = json!({ "asset": "litecoin-regtest/ltc", "client_label": "<script> & Söhne" });
     let opened = server.post(&ian, "/accounts", "a", &body).await;
-    let account = server.get(&eve, &format!("/accounts/{}", opened.text("account"))).await;
-    assert_eq!(account.body["account"]["client_label"], "<script> & Söhne");
-    let client = server.get(&eve, &format!("/clients/{}", opened.text("client"))).await;
+    let account = server.get(&eve, &format!("/accounts/{}/details", opened.text("id"))).await;
+    assert_eq!(account.body["client_label"], "<script> & Söhne");
+    let client = server.get(&eve, &format!("/clients/{}/details", opened.text("client_id"))).await;
     assert_eq!(client.body["client"]["label"], "<script> & Söhne");
-    assert_eq!(client.body["accounts"][0]["account"], opened.body["account"]);
+    assert_eq!(client.body["accounts"][0]["id"], opened.text("id"));
     let results = server.get(&eve, "/search?text=hot%20l").await;
-    let wallet = json!({ "kind": "wallet", "id": created.body["wallet"], "label": "Hot Litecoin" });
+    let wallet = json!({ "kind": "wallet", "id": created.body["id"], "label": "Hot Litecoin" });
     assert_eq!(results.body, json!([wallet]));
     assert_eq!(server.get(&eve, "/signers").await.body["data"][0]["label"], "signer-0");
     server.stop().await;
@@ -126,16 +126,17 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
-    let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
+    let account = server.get(&eve, &format!("/accounts/{}/details", home.account)).await;
     assert_eq!(account.body["account"]["available"], "100000000");
     let address = &account.body["addresses"][0];
     assert_eq!((&address["path"], &address["beyond_gap"]), (&json!("0/0"), &json!(false)));
-    let full_path = address["full_path"].as_str().unwrap();
+    let full_path = address["unverified"]["full_path"].as_str().unwrap();
     assert!(full_path.starts_with("m/0/0 of key "), "{full_path}");
     let deposits = server.get(&eve, "/deposits?state=credited").await;
     assert_eq!(deposits.body["data"][0]["amount"], "100000000");
-    assert_eq!(deposits.body["data"][0]["confirmations_needed"], 6);
-    assert_eq!(deposits.body["data"][0]["confirmations_so_far"], json!(null), "it's credited");
+    let unverified = &deposits.body["data"][0]["unverified"];
+    assert_eq!(unverified["required_confirmations"], 6);
+    assert_eq!(unverified.get("confirmations"), Some(&json!(null)), "it's credited");
     assert_eq!(server.get(&eve, "/limits").await.body, json!([]), "the policy has none");
     let balances = server.get(&eve, "/balances").await;
     assert_eq!(balances.body[0]["asset"], "litecoin-regtest/ltc");
@@ -205,7 +206,7 @@ async fn the_last_cursor_of_a_list_resumes_it_later() {
     let opened = server.post(&home.token("ian"), "/accounts", "1", &body).await;
     let resumed = server.get(&eve, &path).await.body;
     assert_eq!(resumed["data"].as_array().unwrap().len(), 1);
-    assert_eq!(resumed["data"][0]["account"], opened.body["account"]);
+    assert_eq!(resumed["data"][0]["id"], opened.text("id"));
     server.stop().await;
 }
 
@@ -219,8 +220,8 @@ async fn a_new_key_needs_the_governance_quorum() {
     let body = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": ids });
     let response = server.post(&ian, "/keys", "k", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let waiting = server.get(&ian, "/approvals").await;
-    assert_eq!(waiting.body["data"][0]["proposal"], response.body["proposal"]);
+    let waiting = server.get(&ian, "/approvals?state=pending").await;
+    assert_eq!(waiting.body["data"][0]["id"], response.text("proposal"));
     assert_eq!(waiting.body["data"][0]["kind"], "key_ceremony");
     let alone = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 1, "participants": ids });
     server.post(&ian, "/keys", "l", &alone).await.is_problem(422, "refused/ceremony_plan");
@@ -243,9 +244,10 @@ async fn an_address_beyond_the_gap_is_given_out_and_marked() {
         // A deposit arrived at 0/0, so other software finds the next twenty.
         assert_eq!(given.body["path"], format!("0/{number}"));
         assert_eq!(given.body["beyond_gap"], number > 20, "{number}");
-        assert!(given.text("full_path").starts_with(&format!("m/0/{number} of key ")));
+        let full_path = given.body["unverified"]["full_path"].as_str().unwrap();
+        assert!(full_path.starts_with(&format!("m/0/{number} of key ")));
     }
-    let wallet = server.get(&eve, &format!("/wallets/{}", home.wallet)).await;
+    let wallet = server.get(&eve, &format!("/wallets/{}/details", home.wallet)).await;
     let addresses = wallet.body["addresses"].as_array().unwrap();
     let beyond: Vec<_> = addresses.iter().filter(|address| address["beyond_gap"] == true).collect();
     assert_eq!(beyond.len(), 1);
@@ -315,7 +317,7 @@ async fn a_confirming_block_reward_shows_what_it_waits_for() {
     });
     let server = home.serve().await;
     let page = server.get(&home.token("eve"), "/deposits?state=confirming").await.body;
-    assert_eq!(page["data"][0]["confirmations_needed"], 100, "{page}");
-    assert_eq!(page["data"][0]["state_reason"]["code"], "node_tip_unknown", "{page}");
+    assert_eq!(page["data"][0]["unverified"]["required_confirmations"], 100, "{page}");
+    assert_eq!(page["data"][0]["unverified"]["state_reason"]["code"], "node_tip_unknown", "{page}");
     server.stop().await;
 }

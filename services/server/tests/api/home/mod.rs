@@ -12,7 +12,7 @@ pub(crate) use browser::{Browser, Reply};
 pub(crate) use initialization::{
     Template, USERS, admin, approval_key, cli, key_config, user, write_private,
 };
-pub(crate) use server::{Running, payment};
+pub(crate) use server::{ApiResponse, Running, payment};
 pub(crate) use users::TestClock;
 pub(crate) use witnesses::Witnesses;
 
@@ -145,7 +145,11 @@ impl ServerHome {
             Ok(config) => {
                 let sealer = Arc::clone(&self.sealer);
                 let clock = Arc::new(strongroom_service::clock::now);
-                Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
+                Box::pin(Server::open_with_clock(config, sealer, clock))
+                    .await
+                    .err()
+                    .unwrap()
+                    .to_string()
             }
             Err(error) => error.to_string(),
         }

@@ -56,6 +56,12 @@ impl ApiResponse {
         assert!(self.body["params"].is_object(), "{}", self.body);
     }
 
+    /// Asserts that this is a 400 that names the field.
+    pub(crate) fn is_invalid_field(&self, field: &str) {
+        self.is_problem(400, "malformed");
+        assert_eq!(self.body["params"]["field"], field, "{}", self.body);
+    }
+
     pub(crate) fn text(&self, field: &str) -> String {
         self.body[field].as_str().unwrap_or_else(|| panic!("no {field}: {}", self.body)).to_owned()
     }
@@ -203,14 +209,44 @@ impl Running {
 
     /// An approver's signed approval, as the body of the request.
     pub(crate) async fn signed(&self, home: &ServerHome, name: &str, proposal: &str) -> Value {
-        let approval = self.get(&home.token(name), &format!("/approvals/{proposal}")).await;
+        let shown = self.get(&home.token(name), &format!("/approvals/{proposal}/message")).await;
         let key = approval_key(name);
-        let signature = key.sign(approval.text("approval_message").as_bytes());
+        let signature = key.sign(shown.text("message").as_bytes());
         json!({
             "vote": "approve",
             "key": hex::encode(key.verifying_key().to_bytes()),
             "signature": hex::encode(signature.to_bytes()),
         })
+    }
+
+    /// Casts Bob's or Cyd's approving vote, and returns the approval request.
+    pub(crate) async fn approve(&self, home: &ServerHome, name: &str, proposal: &str) -> Value {
+        let vote = self.signed(home, name, proposal).await;
+        let path = format!("/approvals/{proposal}");
+        let response = self.post(&home.token(name), &path, proposal, &vote).await;
+        assert_eq!(response.status, 200, "{response:?}");
+        response.body
+    }
+
+    /// Has Bob and Cyd approve.
+    pub(crate) async fn reach_quorum(&self, home: &ServerHome, proposal: &str) {
+        for name in ["bob", "cyd"] {
+            self.approve(home, name, proposal).await;
+        }
+    }
+
+    /// Creates a client, which causes exactly one event, and returns it.
+    pub(crate) async fn create_client(&self, home: &ServerHome, external_id: &str) -> Value {
+        let body = json!({ "external_id": external_id });
+        let response = self.post(&home.token("ian"), "/clients", external_id, &body).await;
+        assert_eq!(response.body["object"], "client", "{response:?}");
+        response.body
+    }
+
+    /// Returns the first page of a list.
+    pub(crate) async fn list(&self, token: &str, path: &str) -> Vec<Value> {
+        let page = self.get(token, path).await;
+        page.body["data"].as_array().unwrap_or_else(|| panic!("{path}: {page:?}")).clone()
     }
 }
 

@@ -44,6 +44,10 @@ impl TestClock {
         self.passed.fetch_add(seconds, Ordering::SeqCst);
     }
 
+    pub(crate) fn overtake_real_time(&self) {
+        self.pass(self.start.elapsed().unwrap().as_secs() + 1);
+    }
+
     pub(crate) fn clock(&self) -> Clock {
         let clock = self.clone();
         Arc::new(move || clock.now())

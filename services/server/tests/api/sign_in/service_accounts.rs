@@ -102,7 +102,7 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
     assert!(reply.status < 300, "{}", reply.body);
     // The body or the Idempotency-Key was changed on the way, or the body isn't signed.
     let mut changed = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
-    changed.body = json!({ "asset": "litecoin-regtest/ltc", "client": ID });
+    changed.body = json!({ "asset": "litecoin-regtest/ltc", "client_id": ID });
     send(&browser, &changed).await.is_problem(401, "request-signature-invalid");
     let mut other = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
     other.headers[1].1 = "another".to_owned();
@@ -154,7 +154,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     // The rules refuse it, so its signature and its body were accepted.
     let list = json!({ "list": "own", "sha256": "00".repeat(32) });
     let body = json!({ "subject": { "accept_list": list } });
-    let refused = client(SEED).post("/api/v1/proposals", "once-0000000001", &body).await;
+    let refused = client(SEED).post("/api/v1/approvals", "once-0000000001", &body).await;
     assert!(matches!(refused, Err(AskError::Refused(_))), "{refused:?}");
     server.stop().await;
 }

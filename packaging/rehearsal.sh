@@ -26,7 +26,7 @@ agree() {
   for name in ben chloe; do on "$name" "strongroom approve $1 --yes" >/dev/null; done
 }
 
-change_users() { agree "$(post proposals "{\"subject\":{\"users\":$1}}" | field proposal)"; }
+change_users() { agree "$(post approvals "{\"subject\":{\"users\":$1}}" | field id)"; }
 
 # enroll_service_account KEY ROLES: returns the service account's id.
 enroll_service_account() {
@@ -134,7 +134,7 @@ propose_policy() {
   sed -E "/usdc/d; s|0\.5 bitcoin/btc|15 bitcoin/btc|; s|0\.0003 bitcoin|0.003 bitcoin|; s|bitcoin/btc|bitcoin/ltc|g; s/bitcoin/$network/g; s/ethereum/ethereum-dev/g
     s/= 32/= 3/; s/of desk/of approvers/; s/[0-9a-f-]{36}/$ether_account/; s/\"ofac-sdn\", \"un\", \"eu\"/\"own\"/" "$repo/docs/operate/exchange.toml" |
     on anna 'cat >exchange.toml'
-  agree "$(on anna 'strongroom policy propose exchange.toml' | grep -om1 "$uuid")"
+  agree "$(on anna 'strongroom policy propose exchange.toml' | field id)"
 }
 
 next_morning() {
@@ -170,7 +170,7 @@ switch_to() {
   done
 }
 
-propose_protocol_version() { post proposals "{\"subject\":{\"users\":{\"change_protocol_version\":{\"protocol_version\":$next_protocol_version}}}}"; }
+propose_protocol_version() { post approvals "{\"subject\":{\"users\":{\"change_protocol_version\":{\"protocol_version\":$next_protocol_version}}}}"; }
 
 protocol_version_in_force() { api governance | tail -n 1 | field protocol_version; }
 
@@ -225,7 +225,7 @@ rehearse() {
 
   # The way back stays open while users decide about the protocol version.
   next_morning
-  proposal=$(propose_protocol_version | field proposal)
+  proposal=$(propose_protocol_version | field id)
   on ben "strongroom approve $proposal --yes" >/dev/null
   switch_to /packages server exchange "${signers[@]}"
   ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun protocol version $next_protocol_version"
@@ -236,7 +236,7 @@ rehearse() {
   next_morning; switch_to /packages/next "${signers[@]}" server exchange; trade
 
   next_morning
-  agree "$(propose_protocol_version | field proposal)"
+  agree "$(propose_protocol_version | field id)"
   wait_until "the governance configuration shows protocol version $next_protocol_version" has_next_protocol_version
   diary "protocol version $next_protocol_version is approved. A long label gets this response: $(give_long_label)"
   trade

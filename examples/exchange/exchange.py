@@ -37,14 +37,14 @@ class OrderDesk(http.server.BaseHTTPRequestHandler):
 def sign_up(number):
     sells, buys = (LTC, ETH) if number % 2 else (ETH, LTC)
     first = custody("/accounts", {"asset": sells})
-    second = custody("/accounts", {"asset": buys, "client": first["client"]})
-    if not compliance(f"/clients/{first['client']}/person", {"names": [NAMES[number]], "country": "AT"})["admitted"]:
-        sys.exit(f"client {first['client']} waits for a compliance officer")
-    accounts = {sells: first["account"], buys: second["account"]}
+    second = custody("/accounts", {"asset": buys, "client_id": first["client_id"]})
+    if not compliance(f"/clients/{first['client_id']}/person", {"names": [NAMES[number]], "country": "AT"})["admitted"]:
+        sys.exit(f"client {first['client_id']} waits for a compliance officer")
+    accounts = {sells: first["id"], buys: second["id"]}
     addresses = {}
     for asset, account in accounts.items():
         addresses[asset] = custody(f"/wallets/{config['assets'][asset]['wallet']}/addresses", {"account_id": account})["address"]
-    return Client(first["client"], accounts, addresses, sells, buys)
+    return Client(first["client_id"], accounts, addresses, sells, buys)
 
 
 def book_trades(clients):
@@ -55,12 +55,12 @@ def book_trades(clients):
         changes[client.accounts[client.sells]] -= LOT[client.sells]
         changes[client.accounts[client.buys]] += LOT[client.buys] - fee
         changes[config["assets"][client.buys]["own_account"]] += fee
-    book_transfer = {"external_id": f"trades-{RUN}", "order_date": TODAY}
-    book_transfer["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
-    book_transfer["to"] = {account: str(change) for account, change in changes.items() if change > 0}
-    order = orders[book_transfer["external_id"]] = {"subject": {"book_transfer": book_transfer}}
-    proposal = custody("/proposals", order)["proposal"]
-    wait_for(f"/approvals/{proposal}", "proposal", lambda proposal: proposal["state"] == "fulfilled")
+    order = {"external_id": f"trades-{RUN}", "order_date": TODAY}
+    order["from"] = [{"account_id": account, "amount": str(-change)} for account, change in changes.items() if change < 0]
+    order["to"] = [{"account_id": account, "amount": str(change)} for account, change in changes.items() if change > 0]
+    orders[order["external_id"]] = order
+    book_transfer = custody("/book-transfers", order)["id"]
+    wait_for(f"/book-transfers/{book_transfer}", lambda book_transfer: book_transfer["state"] == "completed")
     books.update(changes)
 
 
@@ -72,7 +72,7 @@ def request_withdrawal(client, external_id, address):
         "external_id": external_id, "order_date": TODAY, "account_id": client.accounts[asset], "wallet_id": config["assets"][asset]["wallet"],
         "asset": asset, "amount": str(LOT[asset] // 2), "destination": address,
     }
-    return custody("/transactions", orders[external_id])["transaction"]
+    return custody("/transactions", orders[external_id])["id"]
 
 
 def shown(units, asset):
@@ -91,10 +91,10 @@ def check_chain(asset):
     for _attempt in range(60):
         page, rows = {"has_more": True, "next_cursor": ""}, []
         while page["has_more"]:
-            page = custody(f"/addresses?wallet={config['assets'][asset]['wallet']}&cursor={page['next_cursor']}")
+            page = custody(f"/addresses?wallet_id={config['assets'][asset]['wallet']}&cursor={page['next_cursor']}")
             rows += page["data"]
-        accounts = {row["account"] for row in rows if row["account"]}
-        owed = sum(int(custody(f"/accounts/{account}")["account"]["total"]) for account in accounts)
+        accounts = {row["account_id"] for row in rows if row["account_id"]}
+        owed = sum(int(custody(f"/accounts/{account}")["total"]) for account in accounts)
         held = world.balance(asset, [row["address"] for row in rows])
         if owed == held:
             return print(f"agreed    the books and the chain both have {shown(held, asset)}")
@@ -109,7 +109,7 @@ def day():
         world.pay(client.sells, client.addresses[client.sells], LOT[client.sells])
     for client in clients:
         account = client.accounts[client.sells]
-        books[account] = int(wait_for(f"/accounts/{account}", "account", lambda account: account["total"] != "0")["total"])
+        books[account] = int(wait_for(f"/accounts/{account}", lambda account: account["total"] != "0")["total"])
     print(f"credited  {CLIENTS} deposits, which an observer has seen")
     book_trades(clients)
     print(f"booked    {CLIENTS // 2} trades and their fees, which two auto-approvers have approved")
@@ -118,8 +118,8 @@ def day():
     began = time.monotonic()
     transfers = [request_withdrawal(client, f"withdrawal-{RUN}-{number}", addresses[number]) for number, client in enumerate(clients)]
     for transfer in transfers:
-        paid = wait_for(f"/transactions/{transfer}", "transaction", lambda transfer: transfer["state"] == "confirmed")
-        books[paid["account"]] -= int(paid["amount"]) + min(int(paid["fee"]), int(paid["max_fee"]))
+        paid = wait_for(f"/transactions/{transfer}", lambda transfer: transfer["state"] == "confirmed")
+        books[paid["account_id"]] -= int(paid["amount"]) + min(int(paid["fee"]), int(paid["max_fee"]))
     seconds = time.monotonic() - began
     print(f"paid      {CLIENTS} new addresses in {seconds:.1f} s: {CLIENTS / seconds:.1f} withdrawals per second")
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from outside import send
 
-UNPAID = ("refused", "rejected", "failed", "voided", "expired", "canceled", "stopped")
+UNPAID = ("blocked", "rejected", "failed", "expired", "canceled", "stopped")
 config = {}  # The servers' addresses, the exchange's token and key, and its wallets.
 
 
@@ -45,15 +45,14 @@ def compliance(path, body):
     return call(f"{config['compliance']}/api/v1{path}", body, signature)
 
 
-def wait_for(path, field, is_done):
-    """Asks until a row is as wanted, and returns it. A real exchange gets webhooks instead."""
+def wait_for(path, is_done):
+    """Polls until an object is as wanted, and returns it. A real exchange gets webhooks instead."""
     deadline = time.monotonic() + 120
     while True:
-        response = custody(path)
-        row = response[field]
-        if is_done(row):
-            return row
-        if row.get("state") in UNPAID or time.monotonic() > deadline:
-            reason = row.get("reason") or row.get("state_reason")
-            sys.exit(f"{path} doesn't get further: {reason['message'] if reason else row}")
+        found = custody(path)
+        if is_done(found):
+            return found
+        if found.get("state") in UNPAID or time.monotonic() > deadline:
+            reason = found.get("failure") or found.get("unverified", {}).get("state_reason")
+            sys.exit(f"{path} doesn't get further: {reason['message'] if reason else found}")
         time.sleep(0.1)

@@ -44,7 +44,7 @@ impl Desk {
     /// Proposes a change of users, and approves it.
     pub fn change_users(&self, change: &Value) {
         let proposal = json!({ "subject": { "users": change } });
-        self.post_and_approve("/proposals", &proposal);
+        self.post_and_approve("/approvals", &proposal);
     }
 
     fn invitation(&self) -> Invitation {
@@ -79,7 +79,7 @@ impl Desk {
     /// Two others approve each approval key that a user or the compliance server has proposed. Returns the
     /// first error.
     pub fn approve_keys(&self) -> anyhow::Result<()> {
-        let proposals = self.initiator().try_get("/approvals?kind=users")?;
+        let proposals = self.initiator().try_get("/approvals?state=pending&kind=users")?;
         for proposal in proposals.body["data"].as_array().into_iter().flatten() {
             let Some(owner) = proposal["subject"]["users"]["add_key"]["user"].as_str() else {
                 continue;
@@ -88,7 +88,7 @@ impl Desk {
             // After an error, the first of them may have voted already.
             let votes = proposal["votes"].as_array().map_or(0, Vec::len);
             for other in others.take(2).skip(votes) {
-                self.approve_as(other, &text(proposal, "proposal")).map_err(anyhow::Error::msg)?;
+                self.approve_as(other, &text(proposal, "id")).map_err(anyhow::Error::msg)?;
             }
         }
         Ok(())
@@ -99,13 +99,14 @@ impl Desk {
     fn second_decisions(&self) -> anyhow::Result<()> {
         let colleague = &self.institution.approvers[0];
         for kind in ["screening", "hold_deposit"] {
-            let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"))?;
+            let proposals =
+                self.initiator().try_get(&format!("/approvals?state=pending&kind={kind}"))?;
             for proposal in proposals.body["data"].as_array().into_iter().flatten() {
                 let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
                     continue;
                 };
-                if first["vote"] == "approve" && first["approver"] != colleague.id.as_str() {
-                    self.approve_as(colleague, &text(proposal, "proposal"))
+                if first["vote"] == "approve" && first["approver_id"] != colleague.id.as_str() {
+                    self.approve_as(colleague, &text(proposal, "id"))
                         .map_err(anyhow::Error::msg)?;
                 }
             }
@@ -117,18 +118,18 @@ impl Desk {
     /// first error, after trying every proposal.
     fn approve_newcomers_proposals(&self) -> anyhow::Result<()> {
         let approvers = &self.institution.approvers;
-        let proposals = self.initiator().try_get("/approvals")?;
+        let proposals = self.initiator().try_get("/approvals?state=pending")?;
         let mut outcome = Ok(());
         for proposal in proposals.body["data"].as_array().into_iter().flatten() {
-            if proposal["initiator"] != approvers[2].id.as_str() {
+            if proposal["initiator_id"] != approvers[2].id.as_str() {
                 continue;
             }
             for colleague in &approvers[..2] {
                 let id = colleague.id.as_str();
-                let mut group = proposal["group"].as_array().into_iter().flatten();
+                let mut group = proposal["approver_ids"].as_array().into_iter().flatten();
                 let mut votes = proposal["votes"].as_array().into_iter().flatten();
-                if group.any(|member| member == id) && votes.all(|vote| vote["approver"] != id) {
-                    let approval = self.approve_as(colleague, &text(proposal, "proposal"));
+                if group.any(|member| member == id) && votes.all(|vote| vote["approver_id"] != id) {
+                    let approval = self.approve_as(colleague, &text(proposal, "id"));
                     outcome = outcome.and(approval.map(drop).map_err(anyhow::Error::msg));
                 }
             }

@@ -99,8 +99,7 @@ impl Desk {
         for approver in self.institution.approvers.iter().take(2) {
             let key = approver.approval_key();
             let client = self.client(approver);
-            let read =
-                || text(&client.get(&format!("{path}?vote=approve")).ok(), "approval_message");
+            let read = || text(&client.get(&format!("{path}/message")).ok(), "message");
             // Some approval messages show what can change at any moment, such as the programs that signers run. A user
             // would then read the new one, and sign again.
             let response = loop {
@@ -184,15 +183,21 @@ impl Desk {
         self.custody_of(AccountKind::House, Tier::Hot, key, network)
     }
 
-    fn custody_of(&self, kind: AccountKind, tier: Tier, key: String, network: Network) -> Custody {
+    pub(crate) fn custody_of(
+        &self,
+        kind: AccountKind,
+        tier: Tier,
+        key: String,
+        network: Network,
+    ) -> Custody {
         let wallet = self.wallet(tier, &key, network);
         let (account, address) = self.client_of(kind, &wallet, network);
         Custody { network, key, wallet, account, address }
     }
 
     fn wallet(&self, tier: Tier, key: &str, network: Network) -> String {
-        let request = json!({"network": network.name(), "key": key, "tier": tier});
-        text(&self.initiator().post("/wallets", &request).ok(), "wallet")
+        let request = json!({"network": network.name(), "key_id": key, "tier": tier});
+        text(&self.initiator().post("/wallets", &request).ok(), "id")
     }
 
     /// Names the wallet in proposals and on pages.
@@ -212,7 +217,7 @@ impl Desk {
     /// The client to whom the account belongs.
     pub fn client_id(&self, custody: &Custody) -> String {
         let account = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
-        text(&account["account"], "client")
+        text(&account, "client_id")
     }
 
     /// Creates another client's account and address in the same wallet.
@@ -224,7 +229,7 @@ impl Desk {
 
     fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
         let request = json!({"asset": network.native_asset().to_string(), "kind": kind});
-        let account = text(&self.initiator().post("/accounts", &request).ok(), "account");
+        let account = text(&self.initiator().post("/accounts", &request).ok(), "id");
         let address = self.address(wallet, &account, network);
         (account, address)
     }
@@ -244,13 +249,13 @@ impl Desk {
     pub fn invoice(&self, to: &Custody, amount: u128) -> String {
         let path = format!("/wallets/{}/addresses", to.wallet);
         let request = json!({"account_id": to.account, "amount": amount.to_string()});
-        text(&self.initiator().post(&path, &request).ok(), "invoice")
+        text(&self.initiator().post(&path, &request).ok()["unverified"], "invoice")
     }
 
     /// The balance without the amounts that are held for payments.
     pub fn available(&self, account: &str) -> u128 {
         let account = self.initiator().get(&format!("/accounts/{account}")).ok();
-        text(&account["account"], "available").parse().expect("an amount")
+        text(&account, "available").parse().expect("an amount")
     }
 
     /// Adds destinations to the allowlist with an approved policy change.
@@ -287,8 +292,8 @@ impl Desk {
         let version = policy["version"].as_u64().expect("a version") + 1;
         policy["version"] = json!(version);
         let proposal = json!({"subject": {"policy_change": policy}});
-        let response = client.post("/proposals", &proposal).ok();
-        self.approve(&text(&response, "proposal"));
+        let response = client.post("/approvals", &proposal).ok();
+        self.approve(&text(&response, "id"));
         client.wait("/policy", TIMEOUT, |policy| policy["version"] == version);
     }
 
@@ -383,9 +388,9 @@ impl Desk {
     /// address are credited to it.
     pub fn in_token(&self, custody: &Custody, token: Asset) -> Custody {
         let owner = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
-        let owner = &owner["account"];
-        let request = json!({"client": owner["client"], "kind": owner["kind"], "asset": token});
-        let account = text(&self.initiator().post("/accounts", &request).ok(), "account");
+        let request =
+            json!({"client_id": owner["client_id"], "kind": owner["kind"], "asset": token});
+        let account = text(&self.initiator().post("/accounts", &request).ok(), "id");
         Custody { account, ..custody.clone() }
     }
 
@@ -413,7 +418,7 @@ impl Desk {
     /// Requests a withdrawal. Returns the ids of the transfer and of its proposal.
     pub fn request_withdrawal(&self, payment: &Payment) -> (String, String) {
         let response = self.initiator().post("/transactions", &self.request(payment)).ok();
-        (text(&response, "transaction"), text(&response, "proposal"))
+        (text(&response, "id"), text(&response, "approval_id"))
     }
 
     pub fn wait_for(&self, transfer: &str, states: &[&str]) -> Value {
@@ -431,14 +436,14 @@ impl Desk {
     /// Like [`Self::waits_for`], for a reason with at least these parameters.
     pub fn waits_with_params(&self, transfer: &str, code: &str, params: &Value) -> Value {
         self.await_transfer(transfer, |story| {
-            has_reason(&story["transaction"]["state_reason"], code, params)
+            has_reason(&story["transaction"]["unverified"]["state_reason"], code, params)
         })
     }
 
     /// Like [`Self::waits_for`], for a reason that quotes this message from a node.
     pub fn waits_with_message(&self, transfer: &str, fragment: &str) -> Value {
         self.await_transfer(transfer, |story| {
-            mentions(&story["transaction"]["state_reason"], fragment)
+            mentions(&story["transaction"]["unverified"]["state_reason"], fragment)
         })
     }
 
@@ -562,7 +567,7 @@ impl Deployment {
     pub fn collect(&self, home: &Custody, asset: Asset) -> Value {
         // The server requests such an internal transfer itself, so it has no initiator.
         let is_internal_transfer = |transfer: &&Value| {
-            transfer["initiator"].is_null()
+            transfer["initiator_id"].is_null()
                 && transfer["destination"] == home.address.as_str()
                 && transfer["asset"] == asset.to_string().as_str()
                 && transfer["state"] == "confirmed"
@@ -571,7 +576,7 @@ impl Deployment {
             let items = transfers["data"].as_array().expect("a list");
             items.iter().find(is_internal_transfer).cloned()
         };
-        let path = format!("/transactions?wallet={}", home.wallet);
+        let path = format!("/transactions?wallet_id={}", home.wallet);
         let transfers = self.desk.initiator().wait(&path, TIMEOUT, |transfers| {
             self.networks.mine(home.network, 1);
             find(transfers).is_some()
@@ -680,7 +685,7 @@ impl Deployment {
     /// under the policy in the log's governance configuration. Returns the file and the program's output.
     pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
         let client = self.desk.auditor();
-        let story = client.get(&format!("/transactions/{transfer}")).ok();
+        let story = client.get(&format!("/transactions/{transfer}/details")).ok();
         let entries = story["entries"].as_array().expect("a list");
         let entry = entries.iter().find(|entry| entry["kind"] == kind);
         let entry = entry.unwrap_or_else(|| panic!("no {kind} in {story}"));
@@ -768,8 +773,8 @@ impl Deployment {
     fn open_reserves(&self) -> Value {
         let client = self.desk.security_officer();
         let proposal = json!({"subject": {"prove_reserves": {}}});
-        let request = client.post("/proposals", &proposal).ok();
-        self.desk.approve(&text(&request, "proposal"));
+        let request = client.post("/approvals", &proposal).ok();
+        self.desk.approve(&text(&request, "id"));
         let is_ready = |epoch: &&Value| epoch["state"] == "committed" && epoch["unproven"] == 0;
         let find = |epochs: &Value| epochs["data"].as_array()?.iter().find(is_ready).cloned();
         // The server waits a minute before it asks again for signatures that are missing.

@@ -110,7 +110,7 @@ impl Withdrawals {
         strongroom.desk.initiator().wait(
             &format!("/accounts/{}", custody.account),
             TIMEOUT * 5,
-            |account| account["account"]["available"] == funds.to_string().as_str(),
+            |account| account["available"] == funds.to_string().as_str(),
         );
         let institution = &strongroom.desk.institution;
         Self {
@@ -249,7 +249,8 @@ impl Withdrawals {
 
     /// Returns the proposal's id.
     async fn request_withdrawal(&self) -> String {
-        text(&self.post("/transactions", &self.next_request(), &self.initiator).await, "proposal")
+        let transaction = self.post("/transactions", &self.next_request(), &self.initiator).await;
+        text(&transaction, "approval_id")
     }
 
     fn next_request(&self) -> Value {
@@ -268,11 +269,11 @@ impl Withdrawals {
     /// Reads the approval message and signs it. Returns how long the vote took.
     async fn approve(&self, proposal: &str, approver: &Speaker) -> Duration {
         let path = format!("/approvals/{proposal}");
-        let shown = self.http.get(format!("{}/api/v1{path}", self.url));
-        let shown = shown.query(&[("approver", approver.id.as_str()), ("vote", "approve")]);
+        let shown = self.http.get(format!("{}/api/v1{path}/message", self.url));
+        let shown = shown.query(&[("approver_id", approver.id.as_str()), ("vote", "approve")]);
         let shown = self.send(shown, approver).await;
         let key = approver.key.as_ref().expect("an approver");
-        let signature = key.sign(&text(&shown, "approval_message"));
+        let signature = key.sign(&text(&shown, "message"));
         let body = json!({
             "vote": "approve",
             "key": key.public_key().to_string(),

@@ -7,6 +7,7 @@
     reason = "clippy treats helpers of an integration test as product code"
 )]
 
+use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
@@ -15,9 +16,11 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
+use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ApiResponse, Client};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::regtest::ports::free_port;
+use strongroom_sandbox::reasons::has_reason;
+use strongroom_sandbox::regtest::{ports::free_port, serve_json};
 use strongroom_secrets::read_secret;
 use tempfile::TempDir;
 
@@ -101,7 +104,52 @@ fn a_reorg_reverts_a_deposit(sandbox: &Sandbox, asset: &str, address: &str) {
     sandbox.control("reorg", &json!({ "network": network, "depth": 3 })).ok();
     let reverted = sandbox.api().get("/deposits?state=reverted").ok();
     let mut rows = reverted["data"].as_array().unwrap().iter();
-    assert!(rows.any(|row| row["deposit"] == funded["deposit_id"]), "{reverted}");
+    assert!(rows.any(|row| row["id"] == funded["deposit_id"]), "{reverted}");
+}
+
+/// Replays `posting.created` as an exchange would. Sweeps can still add postings, so each account is compared as of the
+/// last one that was booked.
+fn books_from_postings_match_the_statements(sandbox: &Sandbox) {
+    let api = sandbox.api();
+    let mut books: BTreeMap<String, (i128, usize)> = BTreeMap::new();
+    let mut reversals = 0;
+    let mut page = json!({ "has_more": true, "next_cursor": "" });
+    while page["has_more"] == true {
+        let cursor = text(&page, "next_cursor");
+        page = api.get(&format!("/events?type=posting.created&limit=7&cursor={cursor}")).ok();
+        for posting in page["data"].as_array().unwrap().iter().map(|event| &event["data"]) {
+            let amount = |field| text(posting, field).parse::<i128>().unwrap();
+            let (balance, count) = books.entry(text(posting, "account_id")).or_default();
+            *balance += amount("received") - amount("paid") - amount("fee");
+            *count += 1;
+            reversals += usize::from(posting["purpose"] == "reversal");
+        }
+    }
+    assert!(reversals >= 2, "{books:?}");
+    for (account, (balance, count)) in books {
+        let statement = api.get(&format!("/accounts/{account}/statement?limit=500")).ok();
+        assert_eq!(statement["data"][count - 1]["balance"], balance.to_string(), "{statement}");
+    }
+}
+
+fn the_explorer_works_in_a_browser(sandbox: &Sandbox) {
+    let browser = Browser::open(Window::DESK);
+    browser.goto(&format!("http://localhost:{}/sandbox/graphql", sandbox.port));
+    browser.await_shown("#token").write(&sandbox.token);
+    for (query, expected) in [
+        ("{ wallets { data { label } } }", "Cold LTC"),
+        (
+            r#"subscription { events(type: "wallet.updated") { data { ... on Wallet { tier } } } }"#,
+            "cold",
+        ),
+    ] {
+        browser.look("document.getElementById('query').value = ''");
+        browser.await_shown("#query").write(query);
+        browser.await_shown("#run").click();
+        browser.await_text("#result", expected);
+    }
+    browser.await_text("#schema", "bookTransfers");
+    browser.close(&[]);
 }
 
 fn fund(asset: &str, address: &str, amount: &str) -> Value {
@@ -120,29 +168,79 @@ fn bad_input_is_refused(sandbox: &Sandbox, address: &str) {
     ];
     for (name, body, field) in cases {
         let response = sandbox.control(name, &body);
-        assert_eq!((response.status, &response.body["params"]["field"]), (422, &json!(field)));
+        assert_eq!((response.status, &response.body["params"]["field"]), (400, &json!(field)));
         assert_eq!(sandbox.post_with("wrong", &format!("/sandbox/{name}"), &body).status, 401);
     }
     let mainnet = json!({ "network": "bitcoin" });
     assert_eq!(sandbox.control("mine", &mainnet).refused(), "mainnet_refused");
     assert_eq!(sandbox.api().post("/wallets", &mainnet).refused(), "mainnet_refused");
+    let query = json!({ "query": r#"mutation { createWallet(network: "ethereum") { id } }"# });
+    let response = sandbox.post_with(&sandbox.token, "/graphql", &query).ok();
+    assert_eq!(response["errors"][0]["extensions"]["status"], 422, "{response}");
+    let assets = sandbox.api().get("/assets").ok();
+    let mut networks =
+        assets["data"].as_array().unwrap().iter().map(|asset| text(asset, "network"));
+    assert!(networks.all(|name| name == "litecoin-regtest" || name == "ethereum-dev"), "{assets}");
 }
 
 fn a_wallet_waits_while_approvals_are_paused(sandbox: &Sandbox) {
     let api = sandbox.api();
     sandbox.control("settings", &json!({ "auto_approve": false })).ok();
     let created = api.post("/wallets", &json!({ "network": "litecoin-regtest" })).ok();
-    let path = format!("/api/v1/approvals/{}", text(&created, "proposal"));
+    assert_eq!(created["state"], "pending_approval");
+    let path = format!("/api/v1/approvals/{}", text(&created, "approval_id"));
     for (key, is_quorum) in [("alice", false), ("bob", true)] {
         let vote = json!({ "vote": "approve", "key": key });
         assert_eq!(sandbox.post_with("wrong", &path, &vote).status, 401);
         let recorded = sandbox.post_with(&sandbox.token, &path, &vote).ok();
-        assert_eq!(recorded["quorum_reached"], is_quorum);
+        let is_approved = matches!(recorded["state"].as_str(), Some("approved" | "completed"));
+        assert_eq!(is_approved, is_quorum, "{recorded}");
     }
 }
 
-/// Subscribes to the entries after `position`, and reads them until one has an event of this type.
-fn a_subscription_delivers(sandbox: &Sandbox, position: &Value, event_type: &str) {
+fn a_new_wallet_is_returned_as_it_is_once_active(sandbox: &Sandbox) {
+    let api = sandbox.api();
+    let created = api.post("/wallets", &json!({ "network": "litecoin-regtest" })).ok();
+    assert_eq!(created["state"], "active");
+    let current = api.get(&format!("/wallets/{}", text(&created, "id"))).ok();
+    assert_eq!(text(&created, "updated_at"), text(&current, "updated_at"));
+}
+
+/// The cold wallet has funds, and a withdrawal from it gets only the signers' two signatures.
+fn the_cold_wallet_waits_for_its_cosigners(sandbox: &Sandbox) {
+    let api = sandbox.api();
+    let wallets = api.get("/wallets").ok();
+    let mut wallets = wallets["data"].as_array().unwrap().iter();
+    let cold = wallets.find(|wallet| wallet["label"] == "Cold LTC").unwrap();
+    let shown = ["tier", "state", "network"].map(|field| text(cold, field));
+    assert_eq!(shown, ["cold", "active", "litecoin-regtest"]);
+    let id = text(cold, "id");
+    let balances = api.get(&format!("/wallets/{id}/balances")).ok();
+    assert_eq!(balances["data"][0]["amount"], "6000000000");
+
+    let deposits = api.get(&format!("/deposits?wallet_id={id}")).ok();
+    let order = json!({
+        "external_id": "w-cold", "account_id": deposits["data"][0]["account_id"], "wallet_id": id,
+        "asset": "litecoin-regtest/ltc", "amount_decimal": "0.5",
+        "destination": "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup",
+    });
+    let path = format!("/transactions/{}", text(&api.post("/transactions", &order).ok(), "id"));
+    let progress = json!({ "signed": 2, "threshold": 3 });
+    api.wait(&path, TIMEOUT, |shown| has_reason(shown, "multisig_incomplete", &progress));
+    assert!(api.get(&format!("{path}/psbt")).ok()["psbt"].is_string());
+}
+
+fn a_webhook_reaches_this_host(sandbox: &Sandbox, address: &str) {
+    let api = sandbox.api();
+    let request = json!({ "url": serve_json(|_| json!({})), "events": ["posting.created"] });
+    let endpoint = text(&api.post("/webhook-endpoints", &request).ok(), "id");
+    sandbox.control("fund", &fund("litecoin-regtest/ltc", address, "1")).ok();
+    let path = format!("/webhook-endpoints/{endpoint}/deliveries?state=delivered");
+    api.wait(&path, TIMEOUT, |page| page["data"][0]["event_type"] == "posting.created");
+}
+
+/// Subscribes to the events of transactions, and reads them until this one is confirmed.
+fn a_subscription_reports_the_confirmation(sandbox: &Sandbox, transaction: &Value) {
     let mut stream = TcpStream::connect(("127.0.0.1", sandbox.port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut exchange = |sent: &[u8], expected: &str| {
@@ -163,9 +261,9 @@ fn a_subscription_delivers(sandbox: &Sandbox, position: &Value, event_type: &str
     exchange(handshake.as_bytes(), "\r\n\r\n");
     let init = json!({ "type": "connection_init", "payload": { "token": sandbox.token } });
     exchange(&text_frame(&init), "connection_ack");
-    let query = format!("subscription {{ events(after: {position}) {{ payload }} }}");
+    let query = r#"subscription { events(type: "transaction.updated") { data { ... on Transaction { id state } } } }"#;
     let subscribe = json!({ "id": "1", "type": "subscribe", "payload": { "query": query } });
-    exchange(&text_frame(&subscribe), event_type);
+    exchange(&text_frame(&subscribe), &format!(r#""id":{transaction},"state":"confirmed""#));
 }
 
 /// Encodes a message of at most 256 bytes as a WebSocket frame.
@@ -180,30 +278,30 @@ fn text_frame(message: &Value) -> Vec<u8> {
 fn the_five_calls_work_through_graphql(sandbox: &Sandbox) {
     let api = sandbox.api();
     let mutate = |field: &str| sandbox.graphql(&sandbox.token, "mutation", field);
-    let client = &mutate(r#"createClient(externalId: "user-18") { client }"#)["client"];
+    let client = &mutate(r#"createClient(externalId: "user-18") { id }"#)["id"];
 
-    let created = mutate(r#"createWallet(network: "litecoin-regtest") { wallet }"#);
-    let wallet = &created["wallet"];
+    let created = mutate(r#"createWallet(network: "litecoin-regtest") { id }"#);
+    let wallet = &created["id"];
     // The proxy delays only REST's response until the wallet is active.
-    let path = format!("/wallets/{}", text(&created, "wallet"));
-    api.wait(&path, TIMEOUT, |details| details["wallet"]["state"] == "active");
+    let path = format!("/wallets/{}", text(&created, "id"));
+    api.wait(&path, TIMEOUT, |shown| shown["state"] == "active");
 
-    let given = mutate(&format!("deriveAddress(id: {wallet}, clientId: {client}) {{ address }}"));
+    let given = mutate(&format!("createAddress(id: {wallet}, clientId: {client}) {{ address }}"));
     sandbox.control("fund", &fund("litecoin-regtest/ltc", &text(&given, "address"), "2")).ok();
 
     let order = mutate(&format!(
-        r#"requestTransfer(externalId: "w-2", clientId: {client}, walletId: {wallet},
+        r#"createTransaction(externalId: "w-2", clientId: {client}, walletId: {wallet},
             asset: "litecoin-regtest/ltc", amountDecimal: "0.5", autoSign: false,
             destination: "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup")
-            {{ transaction proposal position }}"#
+            {{ id approvalId }}"#
     ));
-    let released = mutate(&format!("signTransfer(id: {}) {{ state }}", order["transaction"]));
-    assert_eq!(released["state"], "awaiting_approval");
-    alice_approves_through_graphql(sandbox, &order["proposal"]);
+    let released = mutate(&format!("signTransaction(id: {}) {{ state }}", order["id"]));
+    assert_eq!(released["state"], "pending_approval");
+    alice_approves_through_graphql(sandbox, &order["approvalId"]);
 
-    a_subscription_delivers(sandbox, &order["position"], "transfer.confirmed");
-    let path = format!("/transactions/{}", text(&order, "transaction"));
-    api.wait(&path, TIMEOUT, |details| details["transaction"]["state"] == "confirmed");
+    a_subscription_reports_the_confirmation(sandbox, &order["id"]);
+    let path = format!("/transactions/{}", text(&order, "id"));
+    api.wait(&path, TIMEOUT, |shown| shown["state"] == "confirmed");
 }
 
 /// Signs with Alice's key files, because the proxy signs only votes that arrive over REST.
@@ -212,13 +310,15 @@ fn alice_approves_through_graphql(sandbox: &Sandbox, proposal: &Value) {
     let token = std::fs::read_to_string(users.join("approver-1.token")).unwrap();
     let passphrase = read_secret(&users.join("approver-1.passphrase")).unwrap();
     let key = ApprovalKey::open(&users.join("approver-1.key"), &passphrase).unwrap();
-    let field = format!("proposal(proposal: {proposal}) {{ approvalMessage }}");
-    let message = text(&sandbox.graphql(token.trim(), "query", &field), "approvalMessage");
+    let field = format!("approvalMessage(id: {proposal}) {{ message }}");
+    let message = text(&sandbox.graphql(token.trim(), "query", &field), "message");
     let (public_key, signature) = (json!(key.public_key()), json!(key.sign(&message)));
     let field = format!(
-        r#"castVote(proposal: {proposal}, vote: "approve", key: {public_key}, signature: {signature}) {{ vote }}"#
+        "castVote(id: {proposal}, vote: approve, key: {public_key}, signature: {signature}) {{ votes {{ key vote }} }}"
     );
-    assert_eq!(sandbox.graphql(token.trim(), "mutation", &field)["vote"], "approve");
+    let approval = sandbox.graphql(token.trim(), "mutation", &field);
+    let own = json!({ "key": public_key, "vote": "approve" });
+    assert!(approval["votes"].as_array().unwrap().contains(&own), "{approval}");
 }
 
 #[test]
@@ -226,9 +326,11 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     let sandbox = Sandbox::start();
     let api = sandbox.api();
     let (transfer, address) = follow_the_guide(&sandbox);
-    let details = api.get(&format!("/transactions/{transfer}")).ok();
-    assert_eq!(details["transaction"]["state"], "confirmed");
+    assert_eq!(api.get(&format!("/transactions/{transfer}")).ok()["state"], "confirmed");
     the_five_calls_work_through_graphql(&sandbox);
+    a_new_wallet_is_returned_as_it_is_once_active(&sandbox);
+    the_cold_wallet_waits_for_its_cosigners(&sandbox);
+    a_webhook_reaches_this_host(&sandbox, &address);
 
     sandbox.control("settings", &json!({ "auto_mine": false })).ok();
     for network in ["litecoin-regtest", "ethereum-dev"] {
@@ -238,10 +340,11 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     a_reorg_reverts_a_deposit(&sandbox, "litecoin-regtest/ltc", &address);
     let tokens = api.get("/deposits?asset=ethereum-dev/usdx").ok();
     a_reorg_reverts_a_deposit(&sandbox, "ethereum-dev/usdx", &text(&tokens["data"][0], "address"));
+    books_from_postings_match_the_statements(&sandbox);
     bad_input_is_refused(&sandbox, &address);
     a_wallet_waits_while_approvals_are_paused(&sandbox);
 
     assert!(text(&sandbox.control("invite", &json!({})).ok(), "url").contains("/enroll#"));
     assert!(api.page("/sign-in").contains("<html"));
-    assert!(api.page("/sandbox/graphql").contains("GraphQL explorer"));
+    the_explorer_works_in_a_browser(&sandbox);
 }

@@ -66,8 +66,8 @@ fn pay_a_newly_allowlisted_address(desk: &Desk) {
     let earlier = transfers.find(|transfer| transfer["asset"] == asset.as_str()).unwrap();
     let custody = Custody {
         network: NETWORK,
-        wallet: text(earlier, "wallet"),
-        account: text(earlier, "account"),
+        wallet: text(earlier, "wallet_id"),
+        account: text(earlier, "account_id"),
         key: String::new(),
         address: String::new(),
     };

@@ -87,7 +87,14 @@ impl Desk {
     /// Posts a request as the initiator, and approves the proposal that it creates. Returns the response body.
     pub fn post_and_approve(&self, path: &str, body: &Value) -> Value {
         let response = self.initiator().post(path, body).ok();
-        self.approve(&text(&response, "proposal"));
+        let field = if response["approval_id"].is_string() {
+            "approval_id"
+        } else if response["object"] == "approval" {
+            "id"
+        } else {
+            "proposal"
+        };
+        self.approve(&text(&response, field));
         response
     }
 
@@ -99,7 +106,7 @@ impl Desk {
     /// Proposes and approves the retirement of a signer that holds no key.
     pub fn retire_signer(&self, signer: &str) {
         let subject = json!({ "signers": { "retire": { "signer": signer } } });
-        self.post_and_approve("/proposals", &json!({ "subject": subject }));
+        self.post_and_approve("/approvals", &json!({ "subject": subject }));
     }
 
     /// Waits until the server is connected to an enrolled signer.
@@ -113,7 +120,8 @@ impl Desk {
     /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.
     pub fn await_alert(&self, code: &str) -> Value {
         let alerts = self.initiator().wait("/alerts", TIMEOUT, |alerts| has_code(alerts, code));
-        let mut reasons = alerts.as_array().expect("a list").iter().map(|alert| &alert["reason"]);
+        let mut reasons =
+            alerts.as_array().expect("a list").iter().map(|alert| &alert["unverified"]["reason"]);
         reasons.find(|reason| has_code(reason, code)).expect("the alert").clone()
     }
 }

@@ -103,16 +103,15 @@ impl Exchange {
         run(Command::new("python3").arg(program).arg(&self.settings))
     }
 
-    /// Returns the rows of the accounts that the example has opened for its clients in one of the two wallets.
+    /// Returns the accounts that the example has opened for its clients in one of the two wallets.
     pub fn client_accounts(desk: &Desk, own_funds: &Custody) -> Vec<Value> {
         let client = desk.initiator();
         let addresses =
-            client.get(&format!("/addresses?wallet={}&limit=500", own_funds.wallet)).ok();
+            client.get(&format!("/addresses?wallet_id={}&limit=500", own_funds.wallet)).ok();
         let addresses = addresses["data"].as_array().expect("a list").iter();
-        let accounts = addresses.filter_map(|address| address["account"].as_str());
-        let row =
-            |account: &str| client.get(&format!("/accounts/{account}")).ok()["account"].take();
-        accounts.filter(|account| *account != own_funds.account).map(row).collect()
+        let accounts = addresses.filter_map(|address| address["account_id"].as_str());
+        let read = |account: &str| client.get(&format!("/accounts/{account}")).ok();
+        accounts.filter(|account| *account != own_funds.account).map(read).collect()
     }
 
     /// Makes a proof of reserves, and checks that each client's file has their balances after the trades. Returns the
@@ -122,7 +121,7 @@ impl Exchange {
         let mut files = Vec::new();
         for own_funds in [&self.litecoin, &self.ether] {
             for account in Self::client_accounts(&strongroom.desk, own_funds) {
-                let client = text(&account, "client");
+                let client = text(&account, "client_id");
                 let last_byte = &client[client.len() - 2..];
                 let file = public.with_file_name(format!("clients/{last_byte}/{client}.jsonl"));
                 let claims = std::fs::read_to_string(&file).expect("a client's file");

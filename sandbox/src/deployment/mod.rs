@@ -16,6 +16,7 @@
 
 mod binaries;
 mod client;
+mod cold_wallet;
 mod compliance;
 mod desk;
 mod exchange;
@@ -170,7 +171,7 @@ impl Deployment {
     /// Checks that the server on our port has our log, and isn't another program.
     fn assert_ours(&self) {
         let institution = &self.desk.institution;
-        let first = self.desk.client(&institution.auditor).get("/events?limit=1").ok();
+        let first = self.desk.client(&institution.auditor).get("/log/entries?limit=1").ok();
         let leaf = &first["items"][0]["leaf"];
         assert_eq!(*leaf, institution.genesis.as_str(), "a stranger at {}", self.desk.url);
     }

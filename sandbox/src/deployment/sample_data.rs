@@ -1,11 +1,11 @@
-//! The data with which the sandbox starts: the hot wallets, the clients and the policy of a small exchange.
+//! The data with which the sandbox starts: the wallets, the clients and the policy of a small exchange.
 
 use std::panic::resume_unwind;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
-use super::{Deployment, Desk, exchange::daily_limit};
+use super::{Deployment, Desk, cold_wallet::cold_wallet, exchange::daily_limit};
 use crate::{
     journey::{CONFIRMED_DEPTH, Custody},
     regtest::{BitcoinRegtest as _, COIN},
@@ -31,19 +31,20 @@ pub struct SampleToken {
 }
 
 impl Deployment {
-    /// Creates a hot wallet on Litecoin and on Ethereum, with funded house accounts and clients, and lets all wallets pay
-    /// any address. Returns once every deposit is credited.
+    /// Creates a hot wallet on Litecoin and on Ethereum and a cold one on Litecoin, with funded house accounts and clients,
+    /// and lets all wallets pay any address. Returns once every deposit is credited.
     pub fn add_sample_data(&self) -> SampleToken {
         let Self { desk, networks, .. } = self;
-        let (litecoin, ether, contract) = std::thread::scope(|scope| {
+        let ([litecoin, ether, cold], contract) = std::thread::scope(|scope| {
             let litecoin = scope.spawn(|| hot_wallet(desk, LITECOIN, Protocol::FrostSecp256k1Tr));
             let ether = scope.spawn(|| hot_wallet(desk, ETHEREUM, Protocol::Dkls23Secp256k1));
+            let cold = scope.spawn(|| cold_wallet(desk, LITECOIN));
             // A coinbase matures after 100 blocks.
             networks.litecoin.mine(105);
             let contract = networks.ethereum.deploy(COIN);
-            let [litecoin, ether] = [litecoin, ether]
+            let wallets = [litecoin, ether, cold]
                 .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
-            (litecoin, ether, contract)
+            (wallets, contract)
         });
         let asset: Asset = "ethereum-dev/usdx".parse().expect("an asset");
         desk.admit(asset, &format!("erc20:{contract}"));
@@ -59,7 +60,8 @@ impl Deployment {
         let pension = client(&litecoin, "Pension Fund 17");
         let harbor = client(&ether, "Harbor Trading");
         let tokens = desk.in_token(&harbor, asset);
-        let coins = [(&litecoin, 5 * LTC), (&aurora, 25 * LTC), (&pension, 8 * LTC)];
+        let coins =
+            [(&litecoin, 5 * LTC), (&cold, 60 * LTC), (&aurora, 25 * LTC), (&pension, 8 * LTC)];
         for (custody, amount) in coins {
             networks.litecoin.fund(&custody.address, amount.try_into().expect("a small amount"));
         }
@@ -88,9 +90,24 @@ fn hot_wallet(desk: &Desk, network: Network, protocol: Protocol) -> Custody {
     house
 }
 
+/// Removes every network but the two local ones from a policy. The proxy guards only REST, so the server itself must
+/// refuse a wallet on a mainnet.
+fn admit_only_local_networks(policy: &mut Value) {
+    let confirmations = policy["confirmations"].as_object_mut().expect("an object");
+    let is_local = |name: &str| [LITECOIN.name(), ETHEREUM.name()].contains(&name);
+    let others = confirmations.keys().filter(|name| !is_local(name));
+    let asset_prefixes: Vec<_> = others.map(|name| format!("\"{name}/")).collect();
+    confirmations.retain(|name, _| is_local(name));
+    policy["rules"].as_array_mut().expect("a list").retain(|rule| {
+        let rule = rule.to_string();
+        !asset_prefixes.iter().any(|prefix| rule.contains(prefix))
+    });
+}
+
 /// Adds the wildcard destination to the allowlist, with the velocity limits that it requires, and enables book transfers.
 fn allow_any_destination(desk: &Desk, token: Asset) {
     let mut policy = desk.policy();
+    admit_only_local_networks(&mut policy);
     let any =
         |network: Network| json!({ "network": network, "address": "any", "label": "clients" });
     policy["destinations"] = json!([any(LITECOIN), any(ETHEREUM)]);

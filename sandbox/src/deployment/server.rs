@@ -105,6 +105,13 @@ impl ServerProcess {
         self.add(&format!("\n[sign_in]\norigin = {origin:?}\n"));
     }
 
+    /// Lets API callers create webhook endpoints on any port of this host. The next start reads it.
+    pub fn allow_local_webhooks(&self) {
+        let origins = ["127.0.0.1", "localhost"]
+            .map(|host| format!("{{ origin = \"http://{host}:*\", allow_private = true }}"));
+        self.add(&format!("\n[webhooks]\nallowed_origins = [{}]\n", origins.join(", ")));
+    }
+
     /// Adds tables to the configuration, which the next start reads.
     pub(super) fn add(&self, tables: &str) {
         let path = self.directory.join("strongroom.toml");

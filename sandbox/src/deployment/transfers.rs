@@ -94,7 +94,7 @@ impl Desk {
 
     /// Like [`Self::start_withdrawal`], for any body of `POST /transactions`.
     pub fn start_transfer(&self, request: &Value) -> String {
-        text(&self.post_and_approve("/transactions", request), "transaction")
+        text(&self.post_and_approve("/transactions", request), "id")
     }
 
     /// Proposes and approves a higher max fee for a stuck transfer.
@@ -116,7 +116,7 @@ impl Desk {
 
     /// Waits until a transfer's details satisfy `condition`, and returns them.
     pub fn await_transfer(&self, transfer: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        self.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, condition)
+        self.initiator().wait(&format!("/transactions/{transfer}/details"), TIMEOUT, condition)
     }
 
     /// Waits until an attempt has a field such as `broadcast_at`, and returns it. Attempts are numbered from 1.
@@ -128,7 +128,7 @@ impl Desk {
     /// Waits until an account's available balance is exactly `amount`.
     pub fn await_available(&self, account: &str, amount: u128) {
         self.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
-            response["account"]["available"] == amount.to_string().as_str()
+            response["available"] == amount.to_string().as_str()
         });
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn wallet(
             None => {
                 report.lost += 1;
                 let client = strongroom.desk.initiator();
-                let told = client.get(&format!("/transactions/{transfer}")).body;
+                let told = client.get(&format!("/transactions/{transfer}/details")).body;
                 let last = events.last(transfer);
                 broken.push(format!("{}: lost, the last event is {last}: {told}", wallet.name));
                 // It is lost, and not also wrong.
@@ -171,8 +171,8 @@ fn story(
 fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut Vec<String>) {
     let client = strongroom.desk.initiator();
     let account = client.get(&format!("/accounts/{}", wallet.custody.account)).ok();
-    let available: u128 = text(&account["account"], "available").parse().expect("an amount");
-    let total: u128 = text(&account["account"], "total").parse().expect("an amount");
+    let available: u128 = text(&account, "available").parse().expect("an amount");
+    let total: u128 = text(&account, "total").parse().expect("an amount");
     if available != total {
         broken.push(format!("{}: an amount is still held: {account}", wallet.name));
     }

@@ -73,8 +73,8 @@ pub(super) fn now() -> u64 {
 
 /// Whether the server's view of a proposal has this user's approval.
 fn has_approved(shown: &Value, approver: &Speaker) -> bool {
-    let mut votes = shown["proposal"]["votes"].as_array().into_iter().flatten();
-    votes.any(|vote| vote["approver"] == approver.id.as_str())
+    let mut votes = shown["votes"].as_array().into_iter().flatten();
+    votes.any(|vote| vote["approver_id"] == approver.id.as_str())
 }
 
 impl Payer {
@@ -129,8 +129,8 @@ impl Payer {
         body["external_id"] = json!(fresh_key());
         body["amount"] = json!(withdrawal.amount.to_string());
         let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
-        withdrawal.transfer = Some(text(&told, "transaction"));
-        let proposal = text(&told, "proposal");
+        withdrawal.transfer = Some(text(&told, "id"));
+        let proposal = text(&told, "approval_id");
         let path = format!("/approvals/{proposal}");
         for (place, approver) in self.approvers.iter().enumerate() {
             // The first approver signs lists for every second withdrawal, and the other one for every third.
@@ -139,17 +139,18 @@ impl Payer {
                 continue;
             }
             let key = approver.key.as_ref().expect("an approver");
-            let query = [("approver", approver.id.as_str()), ("vote", "approve")];
-            let read = || self.http.get(format!("{}/api/v1{path}", self.url)).query(&query);
-            let shown = self.insist(read, approver, withdrawal).await?;
-            // Another withdrawal's list may have had this proposal, which may even be paid by now.
-            if has_approved(&shown, approver) {
+            let read = || self.http.get(format!("{}/api/v1{path}", self.url));
+            let read_message = || self.http.get(format!("{}/api/v1{path}/message", self.url));
+            let shown = self.insist(read_message, approver, withdrawal).await?;
+            // Another withdrawal's list may have had this proposal, which may even be paid by now. The votes are read
+            // second, so that they include the one that closed it.
+            if has_approved(&self.insist(read, approver, withdrawal).await?, approver) {
                 continue;
             }
             let body = json!({
                 "vote": "approve",
                 "key": key.public_key().to_string(),
-                "signature": key.sign(&text(&shown, "approval_message")).to_string(),
+                "signature": key.sign(&text(&shown, "message")).to_string(),
             });
             if let Err(refusal) = self.post(&path, &body, approver, withdrawal).await
                 && !has_approved(&self.insist(read, approver, withdrawal).await?, approver)

@@ -143,9 +143,9 @@ fn key_of(
 fn wallet(strongroom: &Deployment, network: Network, key: String) -> Custody {
     let client = strongroom.desk.initiator();
     let asset = network.native_asset().to_string();
-    let account = text(&client.post("/accounts", &json!({"asset": asset})).ok(), "account");
-    let request = json!({"network": network.name(), "key": key});
-    let wallet = text(&client.post("/wallets", &request).ok(), "wallet");
+    let account = text(&client.post("/accounts", &json!({"asset": asset})).ok(), "id");
+    let request = json!({"network": network.name(), "key_id": key});
+    let wallet = text(&client.post("/wallets", &request).ok(), "id");
     let path = format!("/wallets/{wallet}/addresses");
     let address = text(&client.post(&path, &json!({"account_id": account})).ok(), "address");
     Custody { network, key, wallet, account, address }
@@ -170,8 +170,9 @@ fn fund(strongroom: &Deployment, custody: &Custody, count: usize) -> u128 {
         }
     };
     let path = format!("/accounts/{}", custody.account);
-    strongroom.desk.initiator().wait(&path, TIMEOUT * 5, |account| {
-        account["account"]["available"] == funds.to_string().as_str()
-    });
+    strongroom
+        .desk
+        .initiator()
+        .wait(&path, TIMEOUT * 5, |account| account["available"] == funds.to_string().as_str());
     funds
 }

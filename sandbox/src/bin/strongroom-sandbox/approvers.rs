@@ -31,20 +31,24 @@ struct Approver {
 impl Approver {
     /// Signs the approval message. Returns `None` if voting has closed.
     fn sign(&self, proposal: &str, vote: &str) -> Option<Value> {
-        let shown = self.client.get(&format!("/approvals/{proposal}?vote={vote}")).body;
+        let shown = self.client.get(&format!("/approvals/{proposal}/message?vote={vote}")).body;
         let key = self.user.approval_key();
-        let signature = key.sign(shown["approval_message"].as_str()?);
+        let signature = key.sign(shown["message"].as_str()?);
         Some(json!({ "vote": vote, "key": key.public_key(), "signature": signature }))
     }
 
-    /// Votes on the row of an approval request, unless this approver can't, or already has.
+    /// Votes on an approval request, unless this approver can't, or already has.
     fn vote_once(&self, row: &Value, vote: &str) {
         let id = self.user.id.as_str();
-        let is_member = row["group"].as_array().into_iter().flatten().any(|member| member == id);
-        if !is_member || row["initiator"] == id || votes(row).any(|cast| cast["approver"] == id) {
+        let is_member =
+            row["approver_ids"].as_array().into_iter().flatten().any(|member| member == id);
+        if !is_member
+            || row["initiator_id"] == id
+            || votes(row).any(|cast| cast["approver_id"] == id)
+        {
             return;
         }
-        let proposal = text(row, "proposal");
+        let proposal = text(row, "id");
         if let Some(body) = self.sign(&proposal, vote) {
             let response = self.client.post(&format!("/approvals/{proposal}"), &body);
             if response.status >= 400 {
@@ -64,9 +68,9 @@ impl Approvers {
         Self(desk.institution.approvers.iter().map(approver).collect())
     }
 
-    /// Casts the automatic votes on all open approval requests.
+    /// Casts the automatic votes on all pending approval requests.
     pub(crate) fn vote_on_all(&self) {
-        let page = self.0[CAROL].client.get("/approvals?limit=500").ok();
+        let page = self.0[CAROL].client.get("/approvals?state=pending&limit=500").ok();
         for row in page["data"].as_array().expect("a list") {
             self.vote_automatically(row);
         }
@@ -93,11 +97,11 @@ impl Approvers {
         let shown = approver.client.get(&format!("/approvals/{proposal}"));
         if shown.status != 200 {
             let detail = format!(
-                "there is no approval request {proposal}: `GET /api/v1/approvals` lists the open ones"
+                "there is no approval request {proposal}: `GET /api/v1/approvals?state=pending` lists the pending ones"
             );
             return Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail));
         }
-        let row = &shown.body["proposal"];
+        let row = &shown.body;
         if is_automatic && index != CAROL && row["kind"] == "transfer" {
             self.0[CAROL].vote_once(row, "approve");
         }
@@ -113,7 +117,7 @@ impl Approvers {
         let is_governance = GOVERNANCE.iter().any(|kind| row["kind"] == *kind);
         // A console user's new passkey is approved, because they couldn't vote otherwise.
         let is_new_key = row["subject"]["users"]["add_key"].is_object();
-        if row["state"] != "open" || (is_governance && !is_new_key) {
+        if row["state"] != "pending" || (is_governance && !is_new_key) {
             return;
         }
         // One rejection leaves a quorum possible, so Bob follows it.
@@ -127,10 +131,10 @@ impl Approvers {
 
     /// Returns whether the request is for a withdrawal with `auto_sign: false`.
     fn waits_for_caller(&self, row: &Value) -> bool {
-        let transfer = row["transaction"].as_str().filter(|_| row["kind"] == "transfer");
+        let transfer = row["transaction_id"].as_str().filter(|_| row["kind"] == "transfer");
         transfer.is_some_and(|transfer| {
-            let details = self.0[CAROL].client.get(&format!("/transactions/{transfer}")).ok();
-            details["transaction"]["auto_sign"] == false
+            let transaction = self.0[CAROL].client.get(&format!("/transactions/{transfer}")).ok();
+            transaction["auto_sign"] == false
         })
     }
 }

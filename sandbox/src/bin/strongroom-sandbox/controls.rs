@@ -99,18 +99,18 @@ impl Sandbox {
         self.approvers.sign_for_caller(proposal, body, self.auto_approve)
     }
 
-    /// Approves a new wallet, and returns its state once it is active or has failed. While approvals are paused, returns
-    /// its current state.
+    /// Approves a new wallet, and returns it once it is active or has failed. While approvals are paused, returns it
+    /// at once.
     pub(crate) fn await_wallet(&self, wallet: &str) -> Result<Value, Problem> {
         let path = format!("/wallets/{wallet}");
-        let state = || self.client.get(&path).body["wallet"]["state"].clone();
+        let read = || self.client.get(&path).ok();
         if self.auto_approve {
             wait_until("the active wallet", || {
                 self.approvers.vote_on_all();
-                matches!(state().as_str(), Some("active" | "failed" | "retired"))
+                matches!(read()["state"].as_str(), Some("active" | "failed" | "retired"))
             })?;
         }
-        Ok(state())
+        Ok(read())
     }
 
     fn fund(&mut self, body: &[u8]) -> Result<Value, Problem> {
@@ -147,7 +147,7 @@ impl Sandbox {
         let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] != "confirming";
         wait_until("the deposit", || find().is_some_and(is_final))?;
         let row = find().expect("the deposit");
-        Ok(json!({ "txid": txid, "deposit_id": row["deposit"], "state": row["state"] }))
+        Ok(json!({ "txid": txid, "deposit_id": row["id"], "state": row["state"] }))
     }
 
     fn mine(&mut self, body: &[u8]) -> Result<Value, Problem> {

@@ -32,8 +32,8 @@ impl Problem {
     /// A field has an unusable value. `fix` continues a sentence that begins with the field's name.
     pub(crate) fn invalid(field: &str, fix: &str) -> Self {
         Self {
-            status: StatusCode::UNPROCESSABLE_ENTITY,
-            code: "field_invalid",
+            status: StatusCode::BAD_REQUEST,
+            code: "malformed",
             field: Some(field.to_owned()),
             detail: format!("`{field}` {fix}"),
         }
@@ -43,7 +43,7 @@ impl Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let Self { status, code, field, detail } = self;
-        let request_id = Uuid::now_v7().to_string();
+        let request_id = format!("req_{}", Uuid::now_v7().simple());
         let params = field.map_or_else(|| json!({}), |field| json!({ "field": field }));
         let body = json!({
             "type": format!("/problems/sandbox/{code}"), "title": status.canonical_reason(),
@@ -68,7 +68,7 @@ pub(crate) fn require_local(network: Network, field: &str) -> Result<Network, Pr
         NetworkClass::Testnet | NetworkClass::Local => ("network_unavailable", "has no node here"),
     };
     let fix = format!("names {network}, which {why}: use litecoin-regtest or ethereum-dev");
-    Err(Problem { code, ..Problem::invalid(field, &fix) })
+    Err(Problem { status: StatusCode::UNPROCESSABLE_ENTITY, code, ..Problem::invalid(field, &fix) })
 }
 
 /// A JSON object in a request. Unlike serde's errors, those of its methods always name the field.

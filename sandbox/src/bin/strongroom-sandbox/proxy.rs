@@ -111,7 +111,7 @@ impl Proxy {
         self.forward(Request::from_parts(head, Body::from(ballot.body.to_string()))).await
     }
 
-    /// Refuses a wallet on a network without a node, and delays the server's response until the wallet is active.
+    /// Refuses a wallet on a network without a node, and otherwise returns the wallet as it is once active.
     async fn create_wallet(&self, request: Request) -> Result<Response, Problem> {
         let (head, body) = request.into_parts();
         let body = buffer(body).await?;
@@ -124,14 +124,11 @@ impl Proxy {
             return Ok(response);
         }
         let (mut head, body) = response.into_parts();
-        let mut created: Value = serde_json::from_slice(&buffer(body).await?).expect("JSON");
-        let wallet = created["wallet"].as_str().expect("a wallet's ID").to_owned();
-        let state = self.run(move |sandbox| sandbox.await_wallet(&wallet)).await?;
-        if let Some(outdated) = created.get_mut("state") {
-            *outdated = state;
-        }
+        let created: Value = serde_json::from_slice(&buffer(body).await?).expect("JSON");
+        let id = created["id"].as_str().expect("a wallet's ID").to_owned();
+        let wallet = self.run(move |sandbox| sandbox.await_wallet(&id)).await?;
         head.headers.remove(header::CONTENT_LENGTH);
-        Ok(Response::from_parts(head, Body::from(created.to_string())))
+        Ok(Response::from_parts(head, Body::from(wallet.to_string())))
     }
 
     async fn forward(&self, request: Request) -> Result<Response, Problem> {

@@ -36,6 +36,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let mut monitor: Option<Monitor> = None;
     let deployment = Deployment::initialize_with(root, |server| {
         server.set_origin(&url);
+        server.allow_local_webhooks();
         server.set_timing(&format!("block_poll_ms = {TICK_MS}\nfee_cache_ms = {FEE_CACHE_MS}"));
         monitor = Some(Box::new(server.monitor()));
     });

@@ -5,7 +5,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use strongroom_domain::policy::{CENTS, Valuation};
 use strongroom_domain::{Amount, Asset, Network, attestation::AttestedFact, key::Protocol};
 use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, EXCHANGE_PROGRAM, Exchange, FAST_OBSERVER_POLL, Networks,
@@ -116,15 +115,13 @@ fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payme
     let txid = text(&transaction, "txid");
     assert!(strongroom.node_knows(network, &txid), "the node must know {txid}");
     show_withdrawal(&native_amount(network, amount), &transaction);
-    (payment, text(&transaction, "transaction"))
+    (payment, text(&transaction, "id"))
 }
 
 /// Prints a confirmed withdrawal, with its value at the time of the request.
 fn show_withdrawal(amount: &str, transaction: &Value) {
-    let priced = transaction["decision"]["priced"].clone();
-    let priced: Valuation = serde_json::from_value(priced).expect("a withdrawal must have a value");
-    let currency = priced.currency.as_str().to_uppercase();
-    let value = priced.value.with_decimals(CENTS);
+    let currency = text(transaction, "currency").to_uppercase();
+    let value = text(transaction, "value_decimal");
     show("withdrew", &format!("{amount} ({value} {currency}), txid {}", text(transaction, "txid")));
 }
 
@@ -136,11 +133,11 @@ fn show_refusals(strongroom: &Deployment, payment: &Payment) {
     let initiator = &desk.institution.approvers[0];
     let client = desk.client(initiator);
     let response = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(initiator, &text(&response, "proposal"));
+    let refusal = desk.approve_as(initiator, &text(&response, "approval_id"));
     let refusal = refusal.expect_err("the initiator must not approve");
     assert!(refusal.contains("maker_checker"), "{refusal}");
     show("blocked", "an initiator's approval of their own withdrawal (maker-checker)");
-    let transfer = text(&response, "transaction");
+    let transfer = text(&response, "id");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
 }
 
@@ -174,7 +171,7 @@ fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
     let payment = Payment { custody, amount: 100_000_000, ..earlier.clone() };
     let transaction = strongroom.withdraw_token(&payment, token)["transaction"].take();
     show_withdrawal("100 USDX", &transaction);
-    text(&transaction, "transaction")
+    text(&transaction, "id")
 }
 
 /// Takes a deposit from another Lightning node, and pays an invoice of that node. Returns the transfer's ID.
@@ -197,7 +194,7 @@ fn over_lightning(strongroom: &mut Deployment) -> String {
     let preimage = text(&transaction, "block_hash");
     show("withdrew", &format!("{}, preimage {preimage}", native_amount(network, amount)));
     try_lightning(strongroom, &payment.custody);
-    text(&transaction, "transaction")
+    text(&transaction, "id")
 }
 
 /// Prints the commands for another deposit.

@@ -54,7 +54,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     strongroom.desk.url = second.url();
     strongroom.server = second;
     let before = acknowledged["position"].as_u64().unwrap() - 1;
-    let page = strongroom.desk.initiator().get(&format!("/events?after={before}&limit=1")).ok();
+    let page =
+        strongroom.desk.initiator().get(&format!("/log/entries?after={before}&limit=1")).ok();
     assert_eq!(page["items"][0]["leaf"], acknowledged["leaf"], "what was said stands");
     for transfer in &transfers {
         strongroom.settle(NETWORK, transfer);

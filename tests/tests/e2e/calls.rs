@@ -136,7 +136,7 @@ impl Contracts {
     /// final, because otherwise a slow server would fall so far behind that the node forgets the balances.
     fn mine_until(&self, wallet: &str, is_reached: impl Fn(&[Value]) -> bool) {
         let mined = RefCell::new(BTreeSet::new());
-        let path = format!("/transactions?wallet={wallet}&limit=100");
+        let path = format!("/transactions?wallet_id={wallet}&limit=100");
         self.desk.initiator().wait(&path, TIMEOUT, |page| {
             let transfers = page["data"].as_array().unwrap();
             for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
@@ -148,17 +148,27 @@ impl Contracts {
         });
     }
 
+    /// Returns those of `transfers` that grant or revoke the allowance of a call.
+    fn allowance_transfers<'a>(&self, transfers: &'a [Value], call: &str) -> Vec<&'a Value> {
+        let client = self.desk.initiator();
+        let is_for_call = |transfer: &&Value| {
+            let path = format!("/transactions/{}/details", text(transfer, "id"));
+            transfer["type"] == "allowance" && client.get(&path).ok()["allows"] == call
+        };
+        transfers.iter().filter(is_for_call).collect()
+    }
+
     /// Mines until a call has this state, and its grant and revocation are confirmed if it has any.
     fn finish_call(&self, call: &str, state: &str) {
         let path = format!("/transactions/{call}");
-        let story = self.desk.initiator().wait(&path, TIMEOUT, |_| true);
-        self.mine_until(&text(&story["transaction"], "wallet"), |transfers| {
-            let has_state =
-                |transfer: &Value| transfer["transaction"] == call && transfer["state"] == state;
-            let moves: Vec<_> =
-                transfers.iter().filter(|transfer| transfer["allows"] == call).collect();
-            transfers.iter().any(has_state)
-                && matches!(moves.len(), 0 | 2)
+        let transaction = self.desk.initiator().wait(&path, TIMEOUT, |_| true);
+        self.mine_until(&text(&transaction, "wallet_id"), |transfers| {
+            let has_state = |transfer: &Value| transfer["id"] == call && transfer["state"] == state;
+            if !transfers.iter().any(has_state) {
+                return false;
+            }
+            let moves = self.allowance_transfers(transfers, call);
+            matches!(moves.len(), 0 | 2)
                 && moves.iter().all(|transfer| transfer["state"] == "confirmed")
         });
     }
@@ -173,7 +183,7 @@ impl Contracts {
     fn begin_deposit(&self) -> String {
         let call = self.desk.start_transfer(&self.deposit_request());
         self.desk.security_officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
-            page["data"].as_array().unwrap().iter().any(|transfer| transfer["allows"] == call)
+            !self.allowance_transfers(page["data"].as_array().unwrap(), &call).is_empty()
         });
         call
     }
@@ -205,22 +215,18 @@ impl Contracts {
         if amount > 0 || self.desk.security_officer().get(&path).status != 404 {
             self.desk
                 .security_officer()
-                .wait(&path, TIMEOUT, |page| units(&page["account"], "available") == amount);
+                .wait(&path, TIMEOUT, |account| units(account, "available") == amount);
         }
     }
 
     fn await_holding(&self, owner: &Custody, symbol: &str) {
         let expected = self.on_chain(owner, symbol);
-        self.desk.security_officer().wait(
-            &format!("/wallets?key={}", owner.key),
-            TIMEOUT,
-            |page| {
-                let mut holdings = page["data"][0]["holdings"].as_array().unwrap().iter();
-                let holding = holdings.find(|holding| holding["asset"] == json!(asset(symbol)));
-                let sums = holding.map(|holding| &holding["custody"]);
-                sums.map_or(0, |sums| units(sums, "debits") - units(sums, "credits")) == expected
-            },
-        );
+        let path = format!("/wallets/{}/balances", owner.wallet);
+        self.desk.security_officer().wait(&path, TIMEOUT, |page| {
+            let mut balances = page["data"].as_array().unwrap().iter();
+            let balance = balances.find(|balance| balance["asset"] == json!(asset(symbol)));
+            balance.map_or(0, |balance| units(balance, "amount")) == expected
+        });
     }
 
     /// Waits until all wallets and accounts have what the chain has.
@@ -240,7 +246,7 @@ impl Contracts {
             .as_array()
             .unwrap()
             .iter()
-            .filter(|transfer| transfer["allows"].is_string())
+            .filter(|transfer| transfer["type"] == "allowance")
             .map(|transfer| units(transfer, "fee"))
             .sum();
         self.await_available(fund, "eth", self.on_chain(fund, "eth") + gas_station);
@@ -366,7 +372,7 @@ fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
     let freeze = text(&contracts.desk.security_officer().post("/freezes", &order).ok(), "freeze");
     contracts.desk.await_alert("allowance_change_refused");
     let proposal = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    desk.post_and_approve("/proposals", &proposal);
+    desk.post_and_approve("/approvals", &proposal);
     contracts.finish_call(&call, "failed");
     assert_eq!(contracts.allowance("vault"), 0);
 }

@@ -61,7 +61,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
 
     let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     let node = strongroom.networks.cardano();
     assert_eq!(node.balance(&payment.destination, UNIT), PAID);
     let along = node.balance(&payment.destination, "lovelace");

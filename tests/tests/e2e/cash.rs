@@ -32,7 +32,7 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         let mut request = strongroom.desk.request(&Payment { amount, ..payment });
         request["subtract_fee"] = json!(true);
         let response = strongroom.desk.post_and_approve("/transactions", &request);
-        strongroom.settle(NETWORK, &text(&response, "transaction"));
+        strongroom.settle(NETWORK, &text(&response, "id"));
         assert_eq!(strongroom.desk.available(&account), 0);
         assert!(node.must("gettxout", json!([tokens, 0]))["tokenData"].is_object());
     }

@@ -111,7 +111,7 @@ fn start_client(urls: [String; 2], token_file: PathBuf, load: &Arc<ClientLoad>) 
                     }
                 }
             });
-            load.confirmed.lock().unwrap().push(text(&account, "account"));
+            load.confirmed.lock().unwrap().push(text(&account, "id"));
             load.unconfirmed.fetch_add(usize::from(attempts > 1), Ordering::Relaxed);
             if !load.is_at_full_speed.load(Ordering::Relaxed) {
                 std::thread::sleep(PAUSE);
@@ -171,7 +171,7 @@ fn lose_requests(patroni: &mut Patroni, strongroom: &mut Deployment) -> Vec<Stri
     for replica in replicas.clone() {
         patroni.kill_node(replica);
     }
-    let open = |_| text(&client.post("/accounts", &new_account()).ok(), "account");
+    let open = |_| text(&client.post("/accounts", &new_account()).ok(), "id");
     let accounts = (0..LOST_REQUESTS).map(open).collect();
     // Signers cosign only what they have.
     let head = last_position(patroni);

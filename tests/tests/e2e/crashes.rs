@@ -80,7 +80,7 @@ impl CrashWalk {
         let client = self.strongroom.desk.initiator();
         let head = self.acknowledged.take().expect("it was killed before");
         let before = head["position"].as_u64().unwrap() - 1;
-        let page = client.get(&format!("/events?after={before}&limit=1")).ok();
+        let page = client.get(&format!("/log/entries?after={before}&limit=1")).ok();
         let entry = &page["items"][0];
         assert_eq!((&entry["position"], &entry["leaf"]), (&head["position"], &head["leaf"]));
         for transfer in &self.transfers {
@@ -256,7 +256,8 @@ fn signed_and_later(walk: &mut CrashWalk) {
 
     // After the broadcast, before the log has it: the node's response is lost.
     let transfer = signed_but_not_broadcast(walk);
-    let shown = walk.strongroom.desk.initiator().get(&format!("/transactions/{transfer}")).ok();
+    let shown =
+        walk.strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     let raw = text(&shown["attempts"][0], "raw");
     walk.kill_server();
     walk.node("CONT");

@@ -57,7 +57,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let public = text(&made, "public_key");
     assert_eq!(public.len(), 64, "32 bytes: {public}");
     // Ethereum has no such signatures.
-    let wallet = json!({"network": "ethereum-dev", "key": text(&response, "key")});
+    let wallet = json!({"network": "ethereum-dev", "key_id": text(&response, "key")});
     assert_eq!(client.post("/wallets", &wallet).refused(), "wallet_state");
 
     let change = |strongroom: &Deployment, body: &Value, epoch: u64| {

@@ -74,7 +74,7 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
     let story = strongroom.desk.waits_for(&transfer, "emergency_halt_in_force");
     assert_eq!(story["transaction"]["state"], "signing", "{story}");
 
-    strongroom.desk.approve(&text(&lift, "proposal"));
+    strongroom.desk.approve(&text(&lift, "id"));
     strongroom.settle(NETWORK, &transfer);
     officer.wait("/alerts", TIMEOUT, |alerts| !alerts.to_string().contains("signers_halted"));
     strongroom.audit_and_stop();

@@ -88,7 +88,7 @@ fn a_custom_network_is_admitted_once_and_pays() {
     policy.version += 1;
     policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
     let alias = json!({ "subject": { "policy_change": policy } });
-    assert_eq!(strongroom.desk.initiator().post("/proposals", &alias).refused(), "policy_invalid");
+    assert_eq!(strongroom.desk.initiator().post("/approvals", &alias).refused(), "policy_invalid");
     strongroom.audit_and_stop();
 }
 
@@ -151,8 +151,8 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
 
     let (transfer, proposal) = strongroom.desk.request_withdrawal(&pay(wallet));
     let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);
-    let shown = approver.get(&format!("/approvals/{proposal}")).ok();
-    let approval_message = text(&shown, "approval_message");
+    let shown = approver.get(&format!("/approvals/{proposal}/message")).ok();
+    let approval_message = text(&shown, "message");
     assert!(approval_message.contains("Contract:     yes"), "{approval_message}");
     strongroom.desk.approve(&proposal);
     let confirmed = strongroom.settle(DEV, &transfer);
@@ -169,7 +169,7 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let mut request = strongroom.desk.request(&payment);
     request["subtract_fee"] = json!(true);
     let response = strongroom.desk.post_and_approve("/transactions", &request);
-    let confirmed = strongroom.settle(DEV, &text(&response, "transaction"));
+    let confirmed = strongroom.settle(DEV, &text(&response, "id"));
     let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();
     let paid = units(&confirmed["transaction"], "paid");
     let fee = units(&confirmed["transaction"], "fee");

@@ -49,7 +49,7 @@ fn an_exchange_runs_its_day_without_humans() {
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     attacker.other_wallets_pay_no_stranger();
     // Meanwhile the auto-approvers have voted on later proposals, so they have seen this one.
-    strongroom.desk.wait_for(&unordered, &["awaiting_approval"]);
+    strongroom.desk.wait_for(&unordered, &["pending_approval"]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
@@ -65,13 +65,12 @@ fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, exchange: &Ex
     std::fs::write(&policy, client.text("/log/policy")).unwrap();
     let receipt = strongroom.root.join("line.receipt").display().to_string();
     for account in &Exchange::client_accounts(desk, &exchange.ether)[..2] {
-        let statement =
-            client.get(&format!("/accounts/{}/statement", text(account, "account"))).ok();
+        let statement = client.get(&format!("/accounts/{}/statement", text(account, "id"))).ok();
         let lines = statement["data"].as_array().unwrap();
         assert_eq!(lines.len(), 2, "{statement}");
         for line in lines {
-            let path = text(line, "receipt");
-            std::fs::write(&receipt, client.text(path.trim_start_matches("/api/v1"))).unwrap();
+            let path = format!("/postings/{}/receipt", text(line, "id"));
+            std::fs::write(&receipt, client.text(&path)).unwrap();
             let (code, report) = desk.replay(&["receipt", &receipt, "--policy", &policy]);
             assert_eq!(code, 0, "{report}");
         }
@@ -130,10 +129,7 @@ impl<'a> Attacker<'a> {
 
     /// Returns the transfer's id.
     fn request(&self, withdrawal: &Value) -> String {
-        text(
-            &self.strongroom.desk.initiator().post("/transactions", withdrawal).ok(),
-            "transaction",
-        )
+        text(&self.strongroom.desk.initiator().post("/transactions", withdrawal).ok(), "id")
     }
 
     /// Returns the rule that refuses the withdrawal, and the reason.
@@ -158,19 +154,19 @@ impl<'a> Attacker<'a> {
     fn a_changed_book_transfer_is_rejected(&self) {
         let desk = &self.strongroom.desk;
         let own_funds = &self.exchange.ether;
-        let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "account");
+        let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "id");
         let book_transfer = |amount: u128| {
             let amount = amount.to_string();
-            json!({ "subject": { "book_transfer": {
+            json!({
                 "external_id": "interest", "order_date": self.today,
-                "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
-            }}})
+                "from": [{ "account_id": own_funds.account, "amount": amount }],
+                "to": [{ "account_id": accomplice, "amount": amount }],
+            })
         };
         self.store("interest", book_transfer(1));
-        let proposal =
-            text(&desk.initiator().post("/proposals", &book_transfer(LARGE)).ok(), "proposal");
-        let is_rejected = |response: &Value| response["proposal"]["state"] == "rejected";
-        desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_rejected);
+        let id = text(&desk.initiator().post("/book-transfers", &book_transfer(LARGE)).ok(), "id");
+        let is_rejected = |response: &Value| response["state"] == "rejected";
+        desk.initiator().wait(&format!("/book-transfers/{id}"), TIMEOUT, is_rejected);
         assert_eq!(desk.available(&accomplice), 0);
     }
 

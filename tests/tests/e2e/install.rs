@@ -219,7 +219,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
         ["wallet", "account", "address"].map(|name| text(&created, name));
     node.fund(&address, 50_000_000);
     node.mine(6);
-    let is_credited = |response: &Value| response["account"]["available"] == "50000000";
+    let is_credited = |response: &Value| response["available"] == "50000000";
     client.wait(&format!("/accounts/{account}"), TIMEOUT, is_credited);
     let values = [
         ("bc1q…", destination.as_str()),
@@ -228,9 +228,9 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     ];
     let requested = anna.run(&command("strongroom wallet pay", &values));
     hosts.approve(&requested);
-    let transfer = format!("/transactions/{}", text(&parse_output(&requested), "transaction"));
+    let transfer = format!("/transactions/{}", text(&parse_output(&requested), "id"));
     client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
     node.mine(6);
-    client.wait(&transfer, TIMEOUT, |story| story["transaction"]["state"] == "confirmed");
+    client.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");
     assert_eq!(node.must("getreceivedbyaddress", json!([destination])).as_f64(), Some(0.001));
 }

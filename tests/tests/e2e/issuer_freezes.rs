@@ -24,8 +24,7 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
     strongroom.deposit_token(&desk.in_token(&house, token), &contract, DEPOSITED);
     let await_figures = |account: &str, expected: [u128; 3]| {
         desk.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
-            let figures =
-                ["total", "frozen", "available"].map(|name| text(&response["account"], name));
+            let figures = ["total", "frozen", "available"].map(|name| text(response, name));
             figures == expected.map(|units| units.to_string())
         });
     };
@@ -59,8 +58,8 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
         "wallet": house.wallet, "address": seized.address.to_lowercase(), "asset": token,
         "amount": DEPOSITED.to_string(), "height": height, "account": seized.account,
     } });
-    let opened = desk.initiator().post("/proposals", &json!({ "subject": write_off })).ok();
-    desk.approve(&text(&opened, "proposal"));
+    let opened = desk.initiator().post("/approvals", &json!({ "subject": write_off })).ok();
+    desk.approve(&text(&opened, "id"));
     await_figures(&seized.account, [0; 3]);
     strongroom.audit_and_stop();
 }

@@ -62,11 +62,10 @@ fn mine_until(strongroom: &Deployment, path: &str, done: impl Fn(&Value) -> bool
 }
 
 /// Mines until what the node does on Bitcoin is confirmed, and returns its cost.
-fn cost(strongroom: &Deployment, transfer: &Value) -> u128 {
-    let transfer = text(transfer, "transaction");
+fn cost(strongroom: &Deployment, transfer: &str) -> u128 {
     // While blocks arrive, lnd opens no channel.
-    strongroom.desk.wait_for(&transfer, &["broadcast", "confirmed"]);
-    let path = format!("/transactions/{transfer}");
+    strongroom.desk.wait_for(transfer, &["broadcast", "confirmed"]);
+    let path = format!("/transactions/{transfer}/details");
     fee_paid(&mine_until(strongroom, &path, |story| story["transaction"]["state"] == "confirmed"))
 }
 
@@ -81,9 +80,7 @@ fn refill(strongroom: &mut Deployment, cover: &Custody, amount: u128) -> u128 {
 fn await_cover(strongroom: &Deployment, cover: &Custody, available: u128) {
     let path = format!("/accounts/{}", cover.account);
     let available = available.to_string();
-    mine_until(strongroom, &path, |response| {
-        response["account"]["available"] == available.as_str()
-    });
+    mine_until(strongroom, &path, |account| account["available"] == available.as_str());
 }
 
 #[test]
@@ -127,7 +124,7 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     let router = strongroom.networks.lightning().router.id();
     let opened =
         command(&strongroom, &custody, "open", &[&router, CHANNEL, "--max-fee", &max_fee_arg]);
-    has -= cost(&strongroom, &opened);
+    has -= cost(&strongroom, &text(&opened, "transaction"));
     mine_until(&strongroom, &format!("/wallets/{}/node", custody.wallet), can_pay);
     let invoice = strongroom.networks.lightning().invoice(payable);
     let paid = strongroom.withdraw(&custody.withdrawal(&invoice, payable));
@@ -141,7 +138,7 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
         "close",
         &[&text(own, "channel_point"), "--max-fee", &max_fee_arg],
     );
-    has -= cost(&strongroom, &closed);
+    has -= cost(&strongroom, &text(&closed, "transaction"));
     assert_eq!(strongroom.networks.lightning().ours.channels().len(), channels.len() - 1);
 
     let node = command(&strongroom, &custody, "status", &[]);
@@ -152,8 +149,8 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     let amount = (total - in_channels - max_fee).to_string();
     let to = [&*cover.address, &amount, "--account", &cover.account, "--max-fee", &max_fee_arg];
     let returned = command(&strongroom, &custody, "return", &to);
-    strongroom.desk.approve(&text(&returned, "proposal"));
-    has -= cost(&strongroom, &returned);
+    strongroom.desk.approve(&text(&returned, "approval_id"));
+    has -= cost(&strongroom, &text(&returned, "id"));
     await_cover(&strongroom, &cover, has);
     strongroom.agrees_with_its_chain(NETWORK);
     strongroom.audit_and_stop();
@@ -167,8 +164,7 @@ fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
     let desk = &strongroom.desk;
     let invoice = || strongroom.networks.lightning().invoice(PAID);
     let order = || auto_approvers.order(desk.request(&custody.withdrawal(&invoice(), PAID)));
-    let ask =
-        |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "transaction");
+    let ask = |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "id");
     let paid = desk.wait_for(&ask(&order()), &["confirmed"]);
     // A compromised server requests another invoice of the same node, for the same amount.
     let mut changed = order();
@@ -231,10 +227,10 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     responses.sort_by_key(|response| response.status);
     let [taken, refused] = responses;
     let taken = taken.ok();
-    let first = text(&taken, "transaction");
+    let first = text(&taken, "id");
     assert_eq!(refused.refused(), "payment_request");
     assert!(refused.body.to_string().contains(&first), "{}", refused.body);
-    desk.approve(&text(&taken, "proposal"));
+    desk.approve(&text(&taken, "approval_id"));
     strongroom.settle(NETWORK, &first);
     assert!(
         refusal(&strongroom, &custody, &right, PAID).contains(&first),
@@ -305,7 +301,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     lightning.settle(&held);
     // The peer takes the payment out of the closed channel, and shows the preimage on the chain.
     let is_paid = |story: &Value| story["transaction"]["state"] == "confirmed";
-    let confirmed = mine_until(&strongroom, &format!("/transactions/{transfer}"), is_paid);
+    let confirmed = mine_until(&strongroom, &format!("/transactions/{transfer}/details"), is_paid);
     assert_eq!(
         strongroom.desk.available(&custody.account),
         DEPOSITED - PAID - fee_paid(&confirmed)
@@ -354,8 +350,8 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         "both holds stay"
     );
     for (invoice, transfer) in failing {
-        client.wait(&format!("/transactions/{transfer}"), ENDS_WITHIN, |story| {
-            story["transaction"]["state"] == "failed"
+        client.wait(&format!("/transactions/{transfer}"), ENDS_WITHIN, |transaction| {
+            transaction["state"] == "failed"
         });
         assert_eq!(strongroom.networks.lightning().received(&invoice), 0);
     }

@@ -17,20 +17,21 @@ fn a_replaced_mempool_deposit_disappears_without_a_trace() {
     let client = desk.initiator();
     let await_only = |txid: &Value| {
         let list = client.wait("/unconfirmed-deposits", TIMEOUT, |list| {
-            list[0]["locator"].as_str().is_some_and(|at| at.starts_with(txid.as_str().unwrap()))
+            let locator = list["data"][0]["locator"].as_str();
+            locator.is_some_and(|at| at.starts_with(txid.as_str().unwrap()))
         });
-        assert_eq!(list.as_array().unwrap().len(), 1, "{list}");
-        list[0].clone()
+        assert_eq!(list["data"].as_array().unwrap().len(), 1, "{list}");
+        list["data"][0].clone()
     };
 
     node.mine(101);
     // The last argument signals RBF.
     let txid = node.must("sendtoaddress", json!([custody.address, "1", "", "", false, true]));
     let first = await_only(&txid);
-    let fields = ["state", "account", "amount"].map(|field| text(&first, field));
+    let fields = ["state", "account_id", "amount"].map(|field| text(&first, field));
     assert_eq!(fields, ["unconfirmed", custody.account.as_str(), "100000000"]);
     assert_eq!(
-        client.get(&format!("/unconfirmed-deposits?account={}", other.account)).ok(),
+        client.get(&format!("/unconfirmed-deposits?account_id={}", other.account)).ok()["data"],
         json!([])
     );
 
@@ -42,6 +43,6 @@ fn a_replaced_mempool_deposit_disappears_without_a_trace() {
     desk.await_available(&custody.account, 100_000_000);
     let deposits = client.get("/deposits").ok();
     assert_eq!(deposits["data"].as_array().unwrap().len(), 1);
-    assert_eq!(deposits["data"][0]["deposit"], second["deposit"]);
-    assert_eq!(client.get("/unconfirmed-deposits").ok(), json!([]));
+    assert_eq!(deposits["data"][0]["id"], text(&second, "id"));
+    assert_eq!(client.get("/unconfirmed-deposits").ok()["data"], json!([]));
 }

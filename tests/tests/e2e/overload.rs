@@ -84,7 +84,7 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
 
     // Afterwards the server works as before, and the log has everything that it acknowledged.
     let client = strongroom.desk.initiator();
-    let last = text(&client.post("/accounts", &json!({"asset": asset()})).ok(), "account");
+    let last = text(&client.post("/accounts", &json!({"asset": asset()})).ok(), "id");
     // The read model is behind the log, but complete up to its last account.
     client.wait(&format!("/accounts/{last}"), TIMEOUT, |_| true);
     strongroom.server.stop();
@@ -180,8 +180,8 @@ async fn call(
         let mut responses = responses.lock().unwrap();
         *responses.by_status.entry(status).or_default() += 1;
         match (status, body) {
-            (200..300, Ok(body)) if body["account"].is_string() => {
-                responses.opened.insert(text(&body, "account"));
+            (200..300, Ok(body)) if body["object"] == "account" => {
+                responses.opened.insert(text(&body, "id"));
             }
             (429 | 503, _) if !waits => drop(responses.without_time.insert(status)),
             (200..300, Ok(_)) | (429 | 503, _) => {}

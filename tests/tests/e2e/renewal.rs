@@ -70,7 +70,7 @@ fn propose_and_approve(strongroom: &Deployment) {
     write_durably(&config, settings.as_bytes(), IfExists::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
     let proposed = identity(strongroom.desk.binaries.cli(), &["propose", &public_keys], &config);
-    desk.approve(&text(&proposed, "proposal"));
+    desk.approve(&text(&proposed, "id"));
 }
 
 /// Exports the last proof of reserves again, which fails if its secret is another one now.
@@ -134,7 +134,7 @@ fn the_log_goes_on_with_new_keys() {
     strongroom.restart_server(renew_and_pin);
     propose_and_approve(&strongroom);
     let confirmed = strongroom.withdraw(&payment);
-    let transfer = text(&confirmed["transaction"], "transaction");
+    let transfer = text(&confirmed["transaction"], "id");
     let (receipt, report) = strongroom.receipt(&transfer, "transfer.confirmed");
     assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
 
@@ -170,7 +170,7 @@ fn the_log_goes_on_with_new_keys() {
     with_backup(&strongroom, "restore");
     strongroom.server.start();
     assert_eq!(auditor.text("/log/policy"), new_policy);
-    let story = auditor.get(&format!("/transactions/{transfer}")).ok();
-    assert_eq!(story["transaction"]["state"], "confirmed");
+    let transaction = auditor.get(&format!("/transactions/{transfer}")).ok();
+    assert_eq!(transaction["state"], "confirmed");
     strongroom.stop();
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::TIMEOUT;
+use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::COIN;
 
 fn shown(path: &Path) -> String {
@@ -37,6 +37,36 @@ fn the_file_of_a_house_account_fails(strongroom: &Deployment, published: &Path, 
     let file = shown(&published.with_file_name(format!("clients/{last_byte}/{owner}.jsonl")));
     let (code, report) = strongroom.desk.replay(&["reserves", &file]);
     assert!(code != 0 && report.contains("house account"), "{report}");
+}
+
+/// `exported` is a client's file from an export to another directory, which the API doesn't serve.
+fn the_api_serves_a_proof_once_it_is_exported(strongroom: &Deployment, exported: &Path) {
+    let desk = &strongroom.desk;
+    let client = exported.file_stem().unwrap().to_str().unwrap();
+    let path = format!("/clients/{client}/reserves-proof");
+    let early = desk.initiator().get(&path);
+    assert_eq!(early.status, 404, "{early:?}");
+
+    let mut export = desk.binaries.server();
+    export.args(["reserves", "export", "--config"]).arg(strongroom.server.config());
+    export.arg("--user-config").arg(desk.institution.officer.config(&desk.url));
+    let output = export.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let served = desk.initiator().get(&path).ok();
+    assert_eq!(served["epoch"], 1);
+    assert!(text(&served, "proof").contains(client), "{served}");
+    let save = |name: &str, content: String| {
+        let file = strongroom.root.join(name);
+        std::fs::write(&file, content).unwrap();
+        shown(&file)
+    };
+    let proof = save("served.jsonl", text(&served, "proof"));
+    let receipt = save("served.receipt", text(&served, "receipt"));
+    let policy = save("served.policy", desk.auditor().text("/log/policy"));
+    let (code, report) =
+        desk.replay(&["reserves", &proof, "--receipt", &receipt, "--witnesses", &policy]);
+    assert_eq!(code, 0, "{report}");
 }
 
 fn check_in_browser(strongroom: &Deployment, directory: &Path, file: &str) {
@@ -71,13 +101,14 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let house = json!({ "asset": "ethereum-dev/eth", "kind": "house" });
     let house = strongroom.desk.initiator().post("/accounts", &house).ok();
     let (directory, file) = strongroom.prove_reserves();
+    the_api_serves_a_proof_once_it_is_exported(&strongroom, &file);
     let (published, own) = strongroom.hide_reserves();
     for directory in [&directory, &published] {
         nothing_published_shows_an_address(directory);
         the_file_of_a_house_account_fails(
             &strongroom,
             directory,
-            house["client"].as_str().unwrap(),
+            house["client_id"].as_str().unwrap(),
         );
     }
     let policy = strongroom.root.join("policy");

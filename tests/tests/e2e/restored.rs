@@ -121,7 +121,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).divided_by(10);
     with_backup(&strongroom, "backup");
-    let paid = text(&strongroom.withdraw(&payment)["transaction"], "transaction");
+    let paid = text(&strongroom.withdraw(&payment)["transaction"], "id");
     let (receipt, _) = strongroom.receipt(&paid, "transfer.confirmed");
     strongroom.server.stop();
     let whole = log_head(&strongroom);
@@ -156,9 +156,9 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     with_backup(&strongroom, "restore");
     assert_eq!(log_head(&strongroom), recovered);
     strongroom.server.start();
-    let story = strongroom.desk.initiator().get(&format!("/transactions/{paid}")).ok();
-    assert_eq!(story["transaction"]["state"], "confirmed");
-    let again = text(&strongroom.withdraw(&payment)["transaction"], "transaction");
+    let transaction = strongroom.desk.initiator().get(&format!("/transactions/{paid}")).ok();
+    assert_eq!(transaction["state"], "confirmed");
+    let again = text(&strongroom.withdraw(&payment)["transaction"], "id");
     strongroom.receipt(&again, "transfer.confirmed");
     // The old receipt is still valid.
     let policy = receipt.with_file_name("policy").display().to_string();
@@ -309,20 +309,20 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     strongroom.settle(NETWORK, &approved);
     // A new transfer is paid, with a UTXO that the abandoned entries didn't have.
     strongroom.deposit(&payment.custody, amounts(NETWORK).0 * 2);
-    let paid = text(&strongroom.withdraw(&payment)["transaction"], "transaction");
+    let paid = text(&strongroom.withdraw(&payment)["transaction"], "id");
     let both = payment.amount * 2;
     assert_eq!(received(&strongroom, &payment.destination), both, "two transfers, each paid once");
     // If this transfer was approved again, the server would pay it with another UTXO. But signers
     // have recorded an attempt.
     strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
     is_refused_as_conflict(&strongroom);
-    let story = client.get(&format!("/transactions/{maybe_signed}")).ok();
-    assert!(story["transaction"]["txid"].is_null(), "{story}");
+    let transaction = client.get(&format!("/transactions/{maybe_signed}")).ok();
+    assert!(transaction["txid"].is_null(), "{transaction}");
     strongroom.networks.mine(NETWORK, 3);
     assert_eq!(
         received(&strongroom, &second.destination),
         second.amount,
-        "paid once, before: {story}"
+        "paid once, before: {transaction}"
     );
     strongroom.receipt(&paid, "transfer.confirmed");
     let alerts = std::fs::read_to_string(strongroom.server.log()).unwrap();

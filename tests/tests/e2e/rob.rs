@@ -7,7 +7,7 @@ const VISIT: &str = r#"
 set -eux
 refused() { if "$@"; then exit 1; fi; }
 test "$(id -u)" = 0
-test "$(api /accounts | jq -r '.data[].account')" = "$ACCOUNT"
+test "$(api /accounts | jq -r '.data[].id')" = "$ACCOUNT"
 
 refused test -e "$OUTSIDE"
 refused test -e /source/.strongroom

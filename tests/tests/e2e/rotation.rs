@@ -9,7 +9,7 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, te
 
 /// What the ledger has in a wallet of one asset: debits less credits.
 fn held(strongroom: &Deployment, wallet: &str) -> u128 {
-    let wallet = strongroom.desk.initiator().get(&format!("/wallets/{wallet}")).ok();
+    let wallet = strongroom.desk.initiator().get(&format!("/wallets/{wallet}/details")).ok();
     let holdings = wallet["holdings"].as_array().unwrap();
     let Some(holding) = holdings.first() else { return 0 };
     let side = |name: &str| text(&holding["custody"], name).parse::<u128>().unwrap();
@@ -18,16 +18,16 @@ fn held(strongroom: &Deployment, wallet: &str) -> u128 {
 
 fn successor(strongroom: &Deployment, network: Network) -> (String, String) {
     let key = strongroom.desk.key(network);
-    let request = json!({"network": network.name(), "key": key});
+    let request = json!({"network": network.name(), "key_id": key});
     let made = strongroom.desk.initiator().post("/wallets", &request).ok();
-    (text(&made, "wallet"), key)
+    (text(&made, "id"), key)
 }
 
 /// All rotation transfers of a wallet with their states.
 fn rotation_transfers(strongroom: &Deployment, wallet: &str) -> Vec<(String, String)> {
-    let path = format!("/transactions?wallet={wallet}");
+    let path = format!("/transactions?wallet_id={wallet}");
     let page = strongroom.desk.initiator().get(&path).ok();
-    let id_and_state = |item: &Value| (text(item, "transaction"), text(item, "state"));
+    let id_and_state = |item: &Value| (text(item, "id"), text(item, "state"));
     page["data"].as_array().unwrap().iter().map(id_and_state).collect()
 }
 
@@ -78,10 +78,10 @@ pub(super) fn rotate_to(
             "wallet": custody.wallet, "successor": successor, "fee_account": custody.account,
             "max_fee": max_fee.to_string(), "fee_total": "0",
         });
-        client.post("/proposals", &json!({ "subject": { "rotate": rotation } }))
+        client.post("/approvals", &json!({ "subject": { "rotate": rotation } }))
     };
     assert_eq!(propose(&custody.wallet, 1_000).refused(), "rotation_invalid");
-    let proposal = text(&propose(successor, max_fee).ok(), "proposal");
+    let proposal = text(&propose(successor, max_fee).ok(), "id");
     strongroom.desk.approve(&proposal);
     let retired = |strongroom: &Deployment| key_state(strongroom, &custody.key) == "retired";
     follow(strongroom, custody, retired);
@@ -93,8 +93,9 @@ pub(super) fn rotate_to(
     assert!(if network.funds() == FundsModel::Utxo { left == 0 } else { left < max_fee });
     let client = strongroom.desk.initiator();
     let wallet = client.get(&format!("/wallets/{}", custody.wallet)).ok();
-    assert_eq!(text(&wallet["wallet"], "successor"), successor);
-    let behind = &wallet["wallet"]["left_behind"][network.native_asset().to_string()];
+    assert_eq!(wallet["state"], "retired");
+    assert_eq!(text(&wallet, "successor_id"), successor);
+    let behind = &wallet["unverified"]["left_behind"][network.native_asset().to_string()];
     let behind = behind.as_str().unwrap_or("0");
     assert_eq!(behind, left.to_string(), "users can read what stays behind");
     let address = json!({"account_id": custody.account});

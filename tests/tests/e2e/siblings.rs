@@ -27,7 +27,7 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     let token: Asset = format!("{OTHER}/usdx").parse().unwrap();
     desk.admit(token, &format!("erc20:{contract}"));
     let to_tron = json!({ "extend_wallet": { "wallet": house.wallet, "network": "tron-nile" } });
-    let refused = desk.initiator().post("/proposals", &json!({ "subject": to_tron }));
+    let refused = desk.initiator().post("/approvals", &json!({ "subject": to_tron }));
     assert_eq!(refused.refused(), "wallet_state");
     let proposed =
         desk.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
@@ -36,7 +36,7 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     let mirror = |custody: &Custody| {
         let address = custody.address.to_lowercase();
         let mirrored = desk.run_cli(&["wallet", "mirror", &sibling, &address]).unwrap();
-        let account = text(&mirrored, "account");
+        let account = text(&mirrored, "account_id");
         Custody { network: OTHER, wallet: sibling.clone(), account, ..custody.clone() }
     };
     let tokens = desk.in_token(&client, token);
@@ -44,7 +44,7 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     desk.await_available(&tokens.account, MISDIRECTED);
 
     let gas_station = mirror(&house);
-    let theft = json!({ "address": earlier.address, "account": gas_station.account });
+    let theft = json!({ "address": earlier.address, "account_id": gas_station.account });
     let refused = desk.initiator().post(&format!("/wallets/{sibling}/mirrored-addresses"), &theft);
     assert_eq!(refused.refused(), "address_state");
 

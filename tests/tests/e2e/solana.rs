@@ -100,7 +100,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
 
     let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, sol);
@@ -158,11 +158,11 @@ fn pay_despite_memos(networks: Networks) {
 
     // The payee demands it again before the payment is approved, so no signer signs.
     let response = desk.initiator().post("/transactions", &request).ok();
-    let transfer = text(&response, "transaction");
+    let transfer = text(&response, "id");
     demand(true);
-    desk.approve(&text(&response, "proposal"));
+    desk.approve(&text(&response, "approval_id"));
     desk.waits_with_message(&transfer, "memo");
-    let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
+    let story = desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     assert_eq!(story["attempts"], json!([]));
     demand(false);
     strongroom.settle(NETWORK, &transfer);

@@ -214,11 +214,11 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         assert_eq!(refused.refused(), "destination_allowlist");
         heard.push(refused.body.to_string());
         heard.extend(an_initiator_cannot_approve_their_own_request(&strongroom, &payment));
-        heard.push(repeated_requests_get_the_same_response(&strongroom, &payment));
+        heard.push(repeated_requests_get_the_same_transaction(&strongroom, &payment));
         heard.push(an_auditor_cannot_request_payments(&strongroom, &payment));
         let confirmed = strongroom.withdraw(&payment);
         assert!(strongroom.node_knows(*network, &text(&confirmed["transaction"], "txid")));
-        let transfer = text(&confirmed["transaction"], "transaction");
+        let transfer = text(&confirmed["transaction"], "id");
         let (file, proven) = strongroom.receipt(&transfer, "transfer.confirmed");
         assert!(proven.contains("transfer.confirmed") && proven.contains(&transfer), "{proven}");
         assert!(proven.matches("witness       ").count() >= 3, "three of four signers: {proven}");
@@ -262,11 +262,11 @@ fn an_initiator_cannot_approve_their_own_request(
     let initiator = &desk.institution.approvers[0];
     let client = desk.client(initiator);
     let response = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(initiator, &text(&response, "proposal")).unwrap_err();
+    let refusal = desk.approve_as(initiator, &text(&response, "approval_id")).unwrap_err();
     assert!(refusal.contains("maker_checker"), "{refusal}");
-    let transfer = text(&response, "transaction");
+    let transfer = text(&response, "id");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));
-    assert_eq!(early.body["state"], "awaiting_approval", "signing before the quorum: {early:?}");
+    assert_eq!(early.body["state"], "pending_approval", "signing before the quorum: {early:?}");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
     [refusal, early.body.to_string()]
 }
@@ -280,13 +280,17 @@ fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Payment
 }
 
 /// Returns the text of the refusal.
-fn repeated_requests_get_the_same_response(strongroom: &Deployment, payment: &Payment) -> String {
+fn repeated_requests_get_the_same_transaction(
+    strongroom: &Deployment,
+    payment: &Payment,
+) -> String {
     let client = strongroom.desk.initiator();
     let key = fresh_key();
     let body = strongroom.desk.request(payment);
     let first = client.post_as("/transactions", &body, &key).ok();
     let again = client.post_as("/transactions", &body, &key).ok();
-    assert_eq!(first, again);
+    let transfer = text(&first, "id");
+    assert_eq!(again["id"], transfer);
     let other: Value = {
         let mut body = body;
         body["amount"] = json!("1");
@@ -294,7 +298,6 @@ fn repeated_requests_get_the_same_response(strongroom: &Deployment, payment: &Pa
     };
     let reused = client.post_as("/transactions", &other, &key);
     assert!((400..500).contains(&reused.status), "{reused:?}");
-    let transfer = text(&first, "transaction");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
     reused.body.to_string()
 }

@@ -57,7 +57,7 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
 
     let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     let payment = Payment { custody: client.clone(), destination, amount, max_fee };
     let transfer = ask_and_kill(&mut strongroom, &payment);
     strongroom.server.start();

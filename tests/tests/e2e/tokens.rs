@@ -57,7 +57,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
     let transaction = &confirmed["transaction"];
     assert_eq!(text(transaction, "paid"), PAID.to_string());
-    assert_eq!(text(transaction, "fee_account"), held.native);
+    assert_eq!(text(transaction, "fee_account_id"), held.native);
     let node = &strongroom.networks.ethereum;
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
     assert_eq!(node.token_balance(&held.contract, &held.custody.address), DEPOSITED - PAID);
@@ -99,7 +99,7 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
 
     let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, ether);
@@ -190,11 +190,11 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     }
     strongroom.networks.ethereum.behave(&held.contract, Mode::Usual);
     let response = desk.initiator().post("/transactions", &request).ok();
-    let transfer = text(&response, "transaction");
-    let proposal = text(&response, "proposal");
+    let transfer = text(&response, "id");
+    let proposal = text(&response, "approval_id");
     let approver = desk.client(&desk.institution.approvers[0]);
-    let shown = approver.get(&format!("/approvals/{proposal}")).ok();
-    let approval_message = text(&shown, "approval_message").to_lowercase();
+    let shown = approver.get(&format!("/approvals/{proposal}/message")).ok();
+    let approval_message = text(&shown, "message").to_lowercase();
     let destination = held.destination.to_lowercase();
     for part in [held.contract.as_str(), &held.native, &destination, "100.000000 usdx"] {
         assert!(approval_message.contains(part), "{part}: {approval_message}");

@@ -59,7 +59,7 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
 
     let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     let payment = Payment { custody: client.clone(), destination, amount, max_fee };
     withdraw(&mut strongroom, &payment);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");

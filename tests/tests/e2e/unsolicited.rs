@@ -15,14 +15,14 @@ fn two_dust_outputs_are_two_gas_station_deposits_and_no_alert() {
     let withdrawal = strongroom.desk.start_withdrawal(&payment);
     strongroom.settle(network, &withdrawal);
     let officer = strongroom.desk.security_officer();
-    let addresses = officer.get(&format!("/addresses?wallet={}", house.wallet)).ok();
+    let addresses = officer.get(&format!("/addresses?wallet_id={}", house.wallet)).ok();
     let addresses = addresses["data"].as_array().unwrap();
     let change = addresses.iter().find(|address| address["branch"] == "change").unwrap();
     for count in [1, 2] {
         strongroom.networks.utxo(network).fund(&text(change, "address"), 6_000);
         strongroom.networks.mine(network, CONFIRMED_DEPTH);
         // The withdrawal's own change is not among them.
-        officer.wait(&format!("/deposits?account={}", house.account), TIMEOUT, |deposits| {
+        officer.wait(&format!("/deposits?account_id={}", house.account), TIMEOUT, |deposits| {
             let items = deposits["data"].as_array().unwrap();
             items.len() == count
                 && items.iter().all(|item| item["state"] == "credited" && item["amount"] == "6000")

@@ -17,7 +17,7 @@ fn a_large_withdrawal_can_be_stopped_during_its_time_lock() {
     let paid = strongroom.desk.start_withdrawal(&payment.with_amount(WAITS_ABOVE + 2));
     // The transfer says until when it waits, and has no transaction.
     strongroom.desk.waits_for(&stopped, "awaiting_time_lock");
-    let story = officer.get(&format!("/transactions/{stopped}")).ok();
+    let story = officer.get(&format!("/transactions/{stopped}/details")).ok();
     assert_eq!(story["transaction"]["state"], "approved", "{story}");
     assert_eq!(story["attempts"], json!([]), "{story}");
     let reason = json!({ "reason": "the payee called: it was not them" });
@@ -50,10 +50,10 @@ fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "frozen");
     let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    let release = officer.post("/proposals", &unfreeze).ok();
+    let release = officer.post("/approvals", &unfreeze).ok();
     let state = officer.get(&format!("/transactions/{transfer}")).ok();
-    assert_eq!(state["transaction"]["state"], "signing", "{state}");
-    strongroom.desk.approve(&text(&release, "proposal"));
+    assert_eq!(state["state"], "signing", "{state}");
+    strongroom.desk.approve(&text(&release, "id"));
     strongroom.settle(NETWORK, &transfer);
     strongroom.audit_and_stop();
 }
@@ -66,10 +66,10 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     // A third party's payment to the wallet's change address, which is no deposit without a gas station.
     let first = strongroom.desk.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &first);
-    let path = format!("/wallets/{}", payment.custody.wallet);
+    let path = format!("/wallets/{}/details", payment.custody.wallet);
     let wallet = strongroom.desk.initiator().get(&path).ok();
     let addresses = wallet["addresses"].as_array().unwrap();
-    let change = addresses.iter().find(|address| address["account"].is_null()).unwrap();
+    let change = addresses.iter().find(|address| address["account_id"].is_null()).unwrap();
     strongroom.reconcile();
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 4_321);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
@@ -122,7 +122,7 @@ fn without_auto_sign_a_withdrawal_needs_both_its_quorum_and_a_release() {
         let mut body = desk.request(&payment);
         body["auto_sign"] = json!(false);
         let response = desk.initiator().post("/transactions", &body).ok();
-        (text(&response, "transaction"), text(&response, "proposal"))
+        (text(&response, "id"), text(&response, "approval_id"))
     };
     let release = |transfer: &str| {
         desk.initiator().post(&format!("/transactions/{transfer}/sign"), &json!({})).ok()
@@ -134,7 +134,7 @@ fn without_auto_sign_a_withdrawal_needs_both_its_quorum_and_a_release() {
     desk.waits_for(&unreleased, "transfer_signing_deferred");
     // An ordinary withdrawal shows that the saga is running.
     strongroom.withdraw(&payment);
-    for (transfer, state) in [(&unapproved, "awaiting_approval"), (&unreleased, "approved")] {
+    for (transfer, state) in [(&unapproved, "pending_approval"), (&unreleased, "approved")] {
         let story = desk.wait_for(transfer, &[state]);
         assert_eq!(story["attempts"], json!([]), "{story}");
     }

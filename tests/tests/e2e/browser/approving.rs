@@ -52,10 +52,13 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
 
     let paid = strongroom.settle(NETWORK, &transfer);
     assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
-    let votes = paid["proposal"]["votes"].as_array().unwrap();
-    let mine = votes.iter().find(|vote| vote["approver"] == user.id.as_str()).unwrap();
+    let votes = paid["approval"]["votes"].as_array().unwrap();
+    let mine = votes.iter().find(|vote| vote["approver_id"] == user.id.as_str()).unwrap();
     assert_eq!(mine["key"], key.as_str());
-    assertion_over(&strongroom, mine["position"].as_u64().unwrap(), &hash);
+    // The passkey's vote was the last one.
+    let mut entries = paid["entries"].as_array().unwrap().iter();
+    let entry = entries.rfind(|entry| entry["kind"] == "proposal.approved").unwrap();
+    assertion_over(&strongroom, entry["position"].as_u64().unwrap(), &hash);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.await_text("#closed", "voting is closed");
     browser.close(&[ONE_ALGORITHM]);
@@ -83,7 +86,7 @@ fn reads(browser: &Browser, destination: &str) {
 
 /// Checks the authenticator's response in the log: its challenge must be the approval message's hash.
 fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
-    let path = format!("/events?after={}&limit=1", position - 1);
+    let path = format!("/log/entries?after={}&limit=1", position - 1);
     let entry = strongroom.desk.initiator().get(&path).ok()["items"][0].take();
     let event = events(text(&entry, "payload").as_bytes()).swap_remove(0);
     assert_eq!(event.kind, "proposal.approved", "{event:?}");
@@ -157,7 +160,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     press();
     browser.await_text("#result.bad", "signature does not match");
     assert_eq!(used(), before + authenticator.counter_step());
-    desk.wait_for(&transfer, &["awaiting_approval"]);
+    desk.wait_for(&transfer, &["pending_approval"]);
 
     // A passkey that can't verify its user signs nothing.
     proxy.change(&[]);
@@ -167,8 +170,8 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     authenticator.knows_its_user(true);
 
     rejects(&browser, &page);
-    let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
-    let votes = story["proposal"]["votes"].as_array().unwrap();
+    let story = desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    let votes = story["approval"]["votes"].as_array().unwrap();
     assert!(votes.iter().any(|vote| vote["vote"] == "reject"), "{story}");
     let after_rejecting = used();
     refuses_a_hidden_text(&strongroom, &browser, &proxy);
@@ -231,7 +234,7 @@ fn refuses_a_hidden_text(strongroom: &Deployment, browser: &Browser, proxy: &Tam
     let order = json!({ "scope": "everything", "reason": "a drill" });
     let freeze = desk.security_officer().post("/freezes", &order).ok();
     let subject = json!({ "subject": { "unfreeze": { "freezes": [text(&freeze, "freeze")] } } });
-    let proposal = text(&desk.initiator().post("/proposals", &subject).ok(), "proposal");
+    let proposal = text(&desk.initiator().post("/approvals", &subject).ok(), "id");
     proxy.change(&[("\"sheet\" open>", "\"sheet\"     >")]);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.click_on("Approve with passkey");

@@ -66,10 +66,10 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
     let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
     admit(&strongroom, &destination, MINT);
     let transfer = request_mint(&strongroom, &custody, &destination);
-    let row = desk.wait_for(&transfer, &["awaiting_approval"])["transaction"].take();
+    let row = desk.wait_for(&transfer, &["pending_approval"])["transaction"].take();
     let values = json!({ "to": custody.address, "number_of_new_coins": "1250500000000000000000" });
     assert_eq!(row["call"], json!({ "function": MINT, "values": values }));
-    let proposal = text(&row, "proposal");
+    let proposal = text(&row, "approval_id");
     let printed = desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
     assert!(printed.contains(MINT) && printed.contains("1250.500"), "{printed}");
 
@@ -123,6 +123,16 @@ fn request_swap(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     printed.lines().next().unwrap().rsplit(' ').next().unwrap().to_owned()
 }
 
+/// Waits for the allowance transfer with this index. Returns its ID and that of its call.
+fn await_allowance(strongroom: &Deployment, index: usize) -> (String, String) {
+    let client = strongroom.desk.initiator();
+    let page = client
+        .wait("/transactions?type=allowance", TIMEOUT, |page| page["data"][index].is_object());
+    let transfer = text(&page["data"][index], "id");
+    let details = client.get(&format!("/transactions/{transfer}/details")).ok();
+    (transfer, text(&details, "allows"))
+}
+
 #[test]
 fn an_allowance_is_shown_with_its_call() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -136,11 +146,7 @@ fn an_allowance_is_shown_with_its_call() {
     strongroom.deposit_token(&in_token, &token, 5_000_000);
     admit(&strongroom, &destination, SWAP);
     desk.approve(&request_swap(&strongroom, &in_token, &destination));
-    let transfers = desk
-        .initiator()
-        .wait("/transactions", TIMEOUT, |page| page["data"][1]["allows"].is_string());
-    let grant = text(&transfers["data"][1], "transaction");
-    let call = text(&transfers["data"][1], "allows");
+    let (grant, call) = await_allowance(&strongroom, 0);
 
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
@@ -153,7 +159,8 @@ fn an_allowance_is_shown_with_its_call() {
     browser.await_text("main", "Not revoked yet");
     let details = strongroom.settle(NETWORK, &grant);
     assert_eq!(details["attempts"][0]["effect"]["payments"][0]["amount"], "0", "{details}");
-    desk.initiator().wait("/transactions", TIMEOUT, |page| page["data"][2]["allows"] == call);
+    let (_, revoked_call) = await_allowance(&strongroom, 1);
+    assert_eq!(revoked_call, call);
     browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("main table", "revoke an allowance");
 

@@ -37,7 +37,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     reads(&strongroom, &browser, &empty);
 
     let paid = strongroom.withdraw(&strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4));
-    let transfer = text(&paid["transaction"], "transaction");
+    let transfer = text(&paid["transaction"], "id");
     let last = paid["entries"].as_array().unwrap().last().unwrap()["position"].as_u64().unwrap();
     auditor
         .wait("/controls", TIMEOUT, |report| report["log"]["after"]["size"].as_u64() >= Some(last));

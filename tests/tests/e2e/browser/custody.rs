@@ -26,7 +26,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         ("/clients", "1 client"),
         ("/wallets", "Wallets"),
         (wallet.as_str(), "wallet"),
-        ("/withdrawals?state=refused", "No withdrawals are in progress."),
+        ("/withdrawals?state=blocked", "No withdrawals are in progress."),
     ] {
         browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", heading);

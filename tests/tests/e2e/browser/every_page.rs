@@ -49,8 +49,8 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         "/withdrawals/{id}" => format!("/withdrawals/{transfer}"),
         "/deposits/{id}" => {
             let deposits =
-                desk.initiator().get(&format!("/deposits?account={}", custody.account)).ok();
-            format!("/deposits/{}", deposits["data"][0]["deposit"].as_str().unwrap())
+                desk.initiator().get(&format!("/deposits?account_id={}", custody.account)).ok();
+            format!("/deposits/{}", deposits["data"][0]["id"].as_str().unwrap())
         }
         "/clients/{id}" => format!("/clients/{}", desk.client_id(custody)),
         "/clients/{id}/statement" => format!("/clients/{}/statement", desk.client_id(custody)),

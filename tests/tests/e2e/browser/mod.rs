@@ -24,7 +24,7 @@ mod withdrawals;
 
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -54,7 +54,7 @@ fn add_many_clients(strongroom: &Deployment) {
     networks.mine(NETWORK, CONFIRMED_DEPTH);
     for account in accounts {
         let path = format!("/accounts/{account}");
-        desk.initiator().wait(&path, TIMEOUT, |response| response["account"]["available"] != "0");
+        desk.initiator().wait(&path, TIMEOUT, |account| text(account, "available") != "0");
     }
 }
 

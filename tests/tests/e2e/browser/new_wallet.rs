@@ -33,8 +33,8 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     await_usable("The wallet waits for approval.");
     // Other users approve, and signers make the key.
     let path = format!("/wallets/{}", browser.url().rsplit('/').next().unwrap());
-    desk.approve(&text(&desk.initiator().get(&path).ok()["wallet"], "proposal"));
-    desk.initiator().wait(&path, TIMEOUT, |response| response["wallet"]["state"] == "active");
+    desk.approve(&text(&desk.initiator().get(&path).ok(), "approval_id"));
+    desk.initiator().wait(&path, TIMEOUT, |wallet| wallet["state"] == "active");
     browser.click_on("Look again");
     await_usable("New name");
     browser.await_text("h1", "Hot wallet Withdrawals on Ethereum dev");

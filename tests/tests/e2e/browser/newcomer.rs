@@ -17,10 +17,10 @@ fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
     let order = json!({ "scope": "everything", "reason": "a trial" });
     let freeze = text(&desk.security_officer().post("/freezes", &order).ok(), "freeze");
     newcomer
-        .post("/proposals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
+        .post("/approvals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
         .ok();
     strongroom.attend().unwrap();
-    assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["data"], json!([]));
+    assert_eq!(newcomer.get("/approvals?state=pending&kind=unfreeze").ok()["data"], json!([]));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
         strongroom.attend().unwrap();
     }
     let paid = strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
-    assert_eq!(paid["proposal"]["votes"].as_array().unwrap().len(), 2, "{paid}");
+    assert_eq!(paid["approval"]["votes"].as_array().unwrap().len(), 2, "{paid}");
     others_agree_to_the_newcomers_proposal(&strongroom);
     // The server refused the request without a session, and the second vote.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);

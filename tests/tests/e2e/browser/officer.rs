@@ -38,7 +38,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.await_text("#result.good", "stopped");
     let story = desk.wait_for(&transfer, &["stopped"]);
     assert!(story["transaction"]["txid"].is_null(), "{story}");
-    let free = |account: &Value| account["account"]["locked"] == "0";
+    let free = |account: &Value| account["locked"] == "0";
     let path = format!("/accounts/{}", payment.custody.account);
     desk.initiator().wait(&path, TIMEOUT, free);
     browser.goto(&strongroom.server.page("/queue"));

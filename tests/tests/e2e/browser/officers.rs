@@ -61,7 +61,7 @@ impl<'a> Vasp<'a> {
 
     /// A compliance officer proposes something, and two others approve.
     fn agree(&self, subject: &Value) {
-        self.approve(&self.officer.post("/proposals", &json!({ "subject": subject })).ok());
+        self.approve(&self.officer.post("/approvals", &json!({ "subject": subject })).ok());
     }
 
     /// Two others approve what the compliance officer has proposed.
@@ -69,7 +69,7 @@ impl<'a> Vasp<'a> {
         let desk = &self.strongroom.desk;
         for other in [0, 2] {
             let approver = &desk.institution.approvers[other];
-            let agreed = desk.approve_as(approver, &text(proposal, "proposal"));
+            let agreed = desk.approve_as(approver, &text(proposal, "id"));
             agreed.unwrap_or_else(|error| panic!("{error}"));
         }
     }
@@ -134,7 +134,7 @@ impl<'a> Vasp<'a> {
         let began = Instant::now();
         let (transfer, proposal) =
             desk.request_withdrawal(&self.custody.withdrawal(&other.custody.address, amount));
-        desk.wait_for(&transfer, &["awaiting_approval"]);
+        desk.wait_for(&transfer, &["pending_approval"]);
         println!("`pending_screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
     }
@@ -187,7 +187,7 @@ impl<'a> Vasp<'a> {
         browser.await_text("#signed", "No officer has signed it yet.");
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
-        let proposals = self.officer.get("/approvals?kind=screening").ok();
+        let proposals = self.officer.get("/approvals?state=pending&kind=screening").ok();
         self.approve(&proposals["data"][0]);
         browser.close(&[]);
     }
@@ -235,7 +235,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     assert_eq!(refused.refused(), "destination_listed");
     let (refused, _) =
         desk.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
-    desk.wait_for(&refused, &["refused"]);
+    desk.wait_for(&refused, &["blocked"]);
 
     alices_bank.name_payee(&bobs_bank);
     bobs_bank.name_payee(&alices_bank);

@@ -19,7 +19,7 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     let version = rival["version"].as_u64().unwrap() + 1;
     rival["version"] = json!(version);
     rival["proposal_lifetime_s"] = json!(7_200);
-    desk.initiator().post("/proposals", &json!({"subject": {"policy_change": rival}})).ok();
+    desk.initiator().post("/approvals", &json!({"subject": {"policy_change": rival}})).ok();
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     let secret = desk.invite(&desk.institution.initiator.id);

@@ -64,7 +64,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
     let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
-    let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "deposit");
+    let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "id");
     let first_link = compliance.invite_officer(desk);
     let second_link = compliance.invite_as_officer(desk, &desk.institution.approvers[2].id);
 
@@ -82,11 +82,11 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
     let (transfer, withdrawal) = desk.request_withdrawal(&payment);
-    desk.wait_for(&transfer, &["awaiting_approval"]);
+    desk.wait_for(&transfer, &["pending_approval"]);
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("403 Forbidden"), "{refused}");
-    let proposals = desk.initiator().get("/approvals?kind=screening").ok();
-    let refused = pass_on(&first, &text(&proposals["data"][0], "proposal"));
+    let proposals = desk.initiator().get("/approvals?state=pending&kind=screening").ok();
+    let refused = pass_on(&first, &text(&proposals["data"][0], "id"));
     assert!(refused.contains("is not enrolled"), "{refused}");
     first.close(&[ONE_ALGORITHM, "400", "503"]);
 
@@ -100,7 +100,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.await_shown("#result.good");
     println!("clicks: agree-to-a-decision {}", second.take_clicks());
     desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
-        deposits["data"].as_array().unwrap().iter().any(|row| row["deposit"] == deposit.as_str())
+        deposits["data"].as_array().unwrap().iter().any(|row| row["id"] == deposit.as_str())
     });
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
     second.await_text("h1", "doesn’t wait");

@@ -67,8 +67,8 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.press(Key::Enter);
     browser.await_text("section[aria-labelledby='frozen']", "Lift it: 0 of");
     browser.assert_fits();
-    let proposals = strongroom.desk.initiator().get("/approvals?kind=unfreeze").ok();
-    strongroom.desk.approve(&text(&proposals["data"][0], "proposal"));
+    let proposals = strongroom.desk.initiator().get("/approvals?state=pending&kind=unfreeze").ok();
+    strongroom.desk.approve(&text(&proposals["data"][0], "id"));
     strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text(".steps", "All withdrawals: a quorum lifted the freeze");
@@ -87,8 +87,8 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
     let sealing_key = "7a".repeat(32);
     let enroll = json!({ "id": signer, "identity_key": public(&key), "sealing_key": sealing_key });
     let proposal = json!({ "subject": { "signers": { "enroll": enroll } } });
-    let request = client.post("/proposals", &proposal).ok();
-    desk.approve(&text(&request, "proposal"));
+    let request = client.post("/approvals", &proposal).ok();
+    desk.approve(&text(&request, "id"));
     let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |told| told["size"].is_u64());
     let origin = text(&checkpoint, "origin");
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();

@@ -18,7 +18,9 @@ struct CommandOutput {
 impl CommandOutput {
     fn proposal(&self) -> String {
         assert!(self.went_well, "{}", self.complaint);
-        text(&self.responses[0], "proposal")
+        let response = &self.responses[0];
+        // The response to a key change isn't an approval request, but names one.
+        text(response, if response["object"] == "approval" { "id" } else { "proposal" })
     }
 
     /// Checks that the command failed and its error contains all these texts.
@@ -137,8 +139,8 @@ fn wallet(strongroom: &Deployment, participants: &[&str]) -> (String, String) {
     strongroom.desk.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| key["state"] == "active");
-    let request = json!({"network": Network::LITECOIN_REGTEST.name(), "key": key});
-    (text(&client.post("/wallets", &request).ok(), "wallet"), key)
+    let request = json!({"network": Network::LITECOIN_REGTEST.name(), "key_id": key});
+    (text(&client.post("/wallets", &request).ok(), "id"), key)
 }
 
 /// Writes a file that names the successor of each wallet, and returns its path.
@@ -194,11 +196,11 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
         text(&response_for(&output, &third), "not_asked").contains("rotation_invalid"),
         "{wrong}"
     );
-    strongroom.desk.approve(&text(&response_for(&output, &old)["asked"], "proposal"));
+    strongroom.desk.approve(&text(&response_for(&output, &old)["asked"], "id"));
     plan(&path, &account, &[(&third, &safe), (&old, &safe)]);
     let output = console(&strongroom, &initiator, &rotate_all);
     assert!(output.went_well && output.responses.len() == 1, "{}", output.complaint);
-    strongroom.desk.approve(&text(&response_for(&output, &third)["asked"], "proposal"));
+    strongroom.desk.approve(&text(&response_for(&output, &third)["asked"], "id"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
     let output = console(&strongroom, &initiator, &rotate_all);

@@ -13,7 +13,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 #[test]
 fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     let (mut strongroom, payment, key) = start();
-    let path = format!("/wallets/{}", payment.custody.wallet);
+    let path = format!("/wallets/{}/details", payment.custody.wallet);
     let addresses =
         |strongroom: &Deployment| strongroom.desk.initiator().get(&path).ok()["addresses"].clone();
     // The first payment gives the wallet its address for change.

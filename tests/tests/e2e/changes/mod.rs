@@ -73,7 +73,7 @@ impl ThresholdKey {
         let mut count = 0;
         loop {
             let client = self.desk.auditor();
-            let page = client.get(&format!("/events?after={after}&limit=500")).ok();
+            let page = client.get(&format!("/log/entries?after={after}&limit=500")).ok();
             let items = page["items"].as_array().unwrap();
             let logged = items.iter().flat_map(|item| events(text(item, "payload").as_bytes()));
             let is_own = |event: &LoggedEvent| event.kind == kind && event.stream == stream;
@@ -122,7 +122,7 @@ fn enroll_signer(strongroom: &mut Deployment) -> usize {
         "sealing_key": value("sealing_key"),
         "witness_key": value("witness_key"),
     }}}});
-    strongroom.desk.post_and_approve("/proposals", &change);
+    strongroom.desk.post_and_approve("/approvals", &change);
     strongroom.desk.await_signer(&strongroom.signers[new].id);
     new
 }

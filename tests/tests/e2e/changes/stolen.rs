@@ -82,7 +82,9 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     let participant = strongroom.signers[1].id.clone();
     let waiting = strongroom.desk.waits_for(&transfer, "signer_share_unusable");
     assert!(
-        waiting["transaction"]["state_reason"]["params"].to_string().contains(&participant),
+        waiting["transaction"]["unverified"]["state_reason"]["params"]
+            .to_string()
+            .contains(&participant),
         "{waiting}"
     );
     let attempts = waiting["attempts"].as_array().unwrap();

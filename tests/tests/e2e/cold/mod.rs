@@ -44,7 +44,7 @@ impl<'a> AirGappedSigners<'a> {
             let enrollment = host.enrollment();
             let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
             let response = desk.run_cli(&enroll).unwrap();
-            desk.approve(&text(&response, "proposal"));
+            desk.approve(&text(&response, "id"));
         }
         Self { desk, hosts }
     }
@@ -133,8 +133,8 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
 
     // The server asks for a refill. One custodian doesn't trust it, and one leaves it to others.
     let is_asked = |proposals: &Value| proposals["data"].as_array().unwrap().len() == 1;
-    let proposals = desk.initiator().wait("/approvals", TIMEOUT, is_asked);
-    let refill = text(&proposals["data"][0], "proposal");
+    let proposals = desk.initiator().wait("/approvals?state=pending", TIMEOUT, is_asked);
+    let refill = text(&proposals["data"][0], "id");
     desk.approve(&refill);
     let decide = |host: &SignerHost, amount: &str| match &*host.name {
         "zurich" => "no unannounced session".to_owned(),
@@ -161,15 +161,14 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
 
     // Now the hot wallet has too much, and returns it automatically.
     strongroom.deposit(&hot, deposit);
-    let path = format!("/transactions?wallet={}", hot.wallet);
-    desk.initiator().wait(&path, TIMEOUT, |transactions| {
+    // The refill is fanned out too, within the hot wallet.
+    let path = format!("/transactions?wallet_id={}&type=rebalance&state=confirmed", hot.wallet);
+    let page = desk.initiator().wait(&path, TIMEOUT, |page| {
         strongroom.networks.mine(LITECOIN, 1);
-        let mut moves = transactions["data"].as_array().unwrap().iter();
-        // The refill is fanned out too, within the hot wallet.
-        moves.any(|transfer| {
-            transfer["decision"]["to"] == cold.wallet.as_str() && transfer["state"] == "confirmed"
-        })
+        page["data"][0].is_object()
     });
+    let returned = desk.wait_for(&text(&page["data"][0], "id"), &["confirmed"]);
+    assert_eq!(returned["decision"]["to"], cold.wallet.as_str(), "{returned}");
     let balances = desk.initiator().get("/balances").ok();
     let books = balances
         .as_array()
@@ -203,12 +202,11 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     let first = desk.start_withdrawal(&ether);
     let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
     let response = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
-    let both = [first, text(&response, "transaction")];
+    let both = [first, text(&response, "id")];
     signers.run_sessions_until(|client| {
         strongroom.networks.mine(ETHEREUM, 1);
         both.iter().all(|transfer| {
-            let story = client.get(&format!("/transactions/{transfer}")).ok();
-            story["transaction"]["state"] == "confirmed"
+            client.get(&format!("/transactions/{transfer}")).ok()["state"] == "confirmed"
         })
     });
     let paid = strongroom.networks.ethereum.token_balance(&contract, &coins.destination);

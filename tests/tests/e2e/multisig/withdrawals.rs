@@ -78,7 +78,7 @@ pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value,
 }
 
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
-    let story = strongroom.desk.initiator().get(&format!("/transactions/{transfer}")).ok();
+    let story = strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     kinds(&story).filter(|recorded| *recorded == kind).count()
 }
 
@@ -100,7 +100,7 @@ fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
     // The change pays the next withdrawal, without one of the possible signers.
     strongroom.signers[0].kill();
     let second = strongroom.withdraw(&payment(&strongroom, &custody, amount));
-    let transfer = text(&second["transaction"], "transaction");
+    let transfer = text(&second["transaction"], "id");
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     strongroom.verify_log();
     strongroom.stop();
@@ -150,18 +150,17 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let shown =
         sign(&strongroom, &custody, &zurich, &PsbtFiles { unsigned: &out, signed: &back }, TWO);
     named_in_log(&strongroom, &transfer, &shown);
-    // If the response was lost, repeating the request returns the same one, also when the payment is
-    // final.
+    // If the response was lost, repeating the request succeeds, also when the payment is final.
     // The server derives a key from the idempotency key for each signature, which must also work
     // for the longest one.
     let brought = json!({ "psbt": STANDARD.encode(fs::read(&back).unwrap()) });
     let once = "k".repeat(255);
     let again = strongroom.desk.initiator();
     let bring = || again.post_as(&format!("{path}/sign"), &brought, &once).ok();
-    let imported = bring();
-    assert_eq!(imported["places"].as_array().map(Vec::len), Some(1), "{imported}");
+    assert_eq!(bring()["id"], transfer);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     strongroom.settle(NETWORK, &transfer);
-    assert_eq!(bring()["places"], imported["places"]);
+    assert_eq!(bring()["id"], transfer);
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     // The signatures of one payment can't be used for another.
     let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
@@ -201,7 +200,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
         psbt_file = signed;
     }
     let imported = psbt(&strongroom, &["import", &transfer, psbt_file.to_str().unwrap()]).unwrap();
-    assert_eq!(imported["places"].as_array().map(Vec::len), Some(4), "{imported}");
+    assert_eq!(imported["id"], transfer);
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 7);
     strongroom.verify_log();
@@ -266,8 +265,8 @@ fn a_multisig_wallet_moves_to_its_successor_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let old = strongroom.desk.custody_with(key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]), NETWORK);
     let new = key(&strongroom, "p2tr", 2, &[0, 1, 2], &[]);
-    let request = json!({ "network": NETWORK.name(), "key": new });
-    let wallet = text(&strongroom.desk.initiator().post("/wallets", &request).ok(), "wallet");
+    let request = json!({ "network": NETWORK.name(), "key_id": new });
+    let wallet = text(&strongroom.desk.initiator().post("/wallets", &request).ok(), "id");
     crate::rotation::rotate_to(&mut strongroom, &old, &wallet, &new);
     strongroom.verify_log();
     strongroom.stop();
@@ -338,7 +337,7 @@ fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return_authorized")
             && has_reason(
-                &story["transaction"]["state_reason"],
+                &story["transaction"]["unverified"]["state_reason"],
                 "multisig_incomplete",
                 &progress(1, 2),
             )

@@ -261,12 +261,12 @@ impl ObservedWallet {
         self.strongroom.reconcile();
         let officer = self.strongroom.desk.security_officer();
         let page = officer.wait("/deposits?state=pending_screening", TIMEOUT, |page| {
-            page["data"][0]["state_reason"]["code"] == "awaiting_observers"
+            page["data"][0]["unverified"]["state_reason"]["code"] == "awaiting_observers"
         });
         assert_eq!(page["data"][0]["origin"], "balance", "{page}");
         assert_eq!(self.strongroom.desk.available(&self.custody.account), balance);
         self.strongroom.observer().start();
-        let deposit = text(&page["data"][0], "deposit").parse().unwrap();
+        let deposit = text(&page["data"][0], "id").parse().unwrap();
         await_signature(&self.strongroom, AttestedFact::Deposit(deposit));
         self.await_available(balance + surplus);
     }

@@ -157,7 +157,7 @@ impl Depositor {
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
         self.await_deposits(strongroom, "pending_screening", |page| {
             has_reason(
-                &page["data"][0]["state_reason"],
+                &page["data"][0]["unverified"]["state_reason"],
                 "attestations_missing",
                 &json!({ "missing": 1 }),
             )
@@ -171,7 +171,7 @@ impl Depositor {
         is_done: impl Fn(&Value) -> bool,
     ) {
         let desk = &strongroom.desk;
-        let path = format!("/deposits?account={}&state={state}", self.custody.account);
+        let path = format!("/deposits?account_id={}&state={state}", self.custody.account);
         desk.auditor().wait(&path, TIMEOUT, is_done);
     }
 }
@@ -352,7 +352,7 @@ impl CanceledPayment {
         let is_sent = |attempt: &Value| {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
-        let path = format!("/transactions/{}", self.transfer);
+        let path = format!("/transactions/{}/details", self.transfer);
         strongroom.desk.initiator().wait(&path, TIMEOUT, |story| {
             story["attempts"].as_array().is_some_and(|attempts| attempts.iter().any(is_sent))
         });
@@ -428,8 +428,8 @@ fn only_true_reserves_are_proven(
     std::fs::write(strongroom.server.config(), sections.join("\n[")).unwrap();
     strongroom.restart_server(|_| ());
     let officer = strongroom.desk.security_officer();
-    let proposal = officer.post("/proposals", &json!({ "subject": { "prove_reserves": {} } })).ok();
-    strongroom.desk.approve(&text(&proposal, "proposal"));
+    let proposal = officer.post("/approvals", &json!({ "subject": { "prove_reserves": {} } })).ok();
+    strongroom.desk.approve(&text(&proposal, "id"));
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["state"] == "committed");
     std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {

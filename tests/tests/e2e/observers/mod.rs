@@ -39,8 +39,8 @@ fn enroll_observer(strongroom: &mut Deployment) -> AlertReceiver {
     let subjects = Arc::new(Mutex::new(Vec::new()));
     let receiver = AlertReceiver(Arc::clone(&subjects));
     let url = serve_json(move |message| {
-        if message["type"] == "alert.opened" {
-            subjects.lock().unwrap().push(text(&message["data"]["ids"], "subject"));
+        if message["type"] == "alert.updated" && message["data"]["state"] == "open" {
+            subjects.lock().unwrap().push(text(&message["data"], "subject"));
         }
         json!({})
     });

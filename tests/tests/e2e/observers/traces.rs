@@ -32,13 +32,13 @@ fn a_contract_payment_waits_until_a_fallback_can_trace_it() {
     let client = strongroom.desk.initiator();
     let account = format!("/accounts/{}", custody.account);
     alerts.await_alert("deposit");
-    client.wait(&account, TIMEOUT, |response| response["account"]["available"] == "100");
+    client.wait(&account, TIMEOUT, |response| response["available"] == "100");
 
     strongroom.observer().kill();
     let url = format!("url = {:?}", node.url());
     let with_fallback = format!("url = {proxy:?}\nfallbacks = [{{ {url} }}]");
     std::fs::write(&path, config.replace(&url, &with_fallback)).unwrap();
     strongroom.observer().start();
-    client.wait(&account, TIMEOUT, |response| response["account"]["available"] == "107");
+    client.wait(&account, TIMEOUT, |response| response["available"] == "107");
     strongroom.audit_and_stop();
 }

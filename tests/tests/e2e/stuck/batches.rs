@@ -36,8 +36,9 @@ fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> 
         }
     });
     let batch_of = |transfer: &String| {
-        let story = desk.await_transfer(transfer, |story| !story["transaction"]["batch"].is_null());
-        text(&story["transaction"], "batch")
+        let story =
+            desk.await_transfer(transfer, |story| !story["transaction"]["batch_id"].is_null());
+        text(&story["transaction"], "batch_id")
     };
     let batch = batch_of(&transfers[0]);
     assert!(transfers.iter().all(|transfer| batch_of(transfer) == batch));
@@ -62,7 +63,7 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     // Without the setting, a payment has a transaction of its own.
     let single = strongroom.desk.start_withdrawal(&payments[0]);
     let single = strongroom.settle(network, &single);
-    assert!(single["transaction"]["batch"].is_null());
+    assert!(single["transaction"]["batch_id"].is_null());
 
     strongroom.batch(network, GATHERING_MS);
     // Some of them have the same address and amount.
@@ -170,12 +171,12 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     strongroom.server.start();
     strongroom.desk.wait_for(&batch, &["failed"]);
     for transfer in &transfers[1..] {
-        assert!(strongroom.settle(network, transfer)["transaction"]["batch"].is_null());
+        assert!(strongroom.settle(network, transfer)["transaction"]["batch_id"].is_null());
     }
     strongroom.desk.waits_for(&transfers[0], "destination_frozen");
     let users = &strongroom.desk;
-    let release = users.security_officer().post("/proposals", &unfreeze).ok();
-    users.approve(&text(&release, "proposal"));
+    let release = users.security_officer().post("/approvals", &unfreeze).ok();
+    users.approve(&text(&release, "id"));
     strongroom.settle(network, &transfers[0]);
     strongroom.audit();
 }

@@ -9,9 +9,9 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, te
 fn only_fan_out(strongroom: &Deployment, custody: &Custody) -> String {
     let internal = |page: &Value| -> Vec<String> {
         let rows = page["data"].as_array().unwrap().iter();
-        rows.filter(|row| row["initiator"].is_null()).map(|row| text(row, "transaction")).collect()
+        rows.filter(|row| row["initiator_id"].is_null()).map(|row| text(row, "id")).collect()
     };
-    let path = format!("/transactions?wallet={}", custody.wallet);
+    let path = format!("/transactions?wallet_id={}", custody.wallet);
     let page = strongroom.desk.initiator().wait(&path, TIMEOUT, |page| !internal(page).is_empty());
     let [fan_out] = internal(&page).try_into().expect("one internal transfer");
     fan_out

@@ -61,7 +61,7 @@ fn queued_withdrawals_confirm_after_a_fee_spike_without_a_vote() {
 
     let [first, second] = [first, second].map(|id| desk.wait_for(&id, &["confirmed"]));
     assert!(fee_paid(&first) > max_fee, "{first}");
-    assert_eq!(second["transaction"]["fee_subsidy"], Value::Null);
+    assert_eq!(second.get("fee_subsidy"), Some(&Value::Null), "{second}");
     let spent = payments[0].amount + max_fee + payments[1].amount + fee_paid(&second);
     assert_eq!(desk.available(client), client_before - spent);
     assert_eq!(desk.available(&station.account), station_before - (fee_paid(&first) - max_fee));
@@ -101,9 +101,11 @@ fn a_speed_up_bumps_the_fee_at_once_and_can_propose_a_higher_max_fee() {
     assert_eq!(desk.wait_for(&transfer, &["broadcast"])["transaction"]["priority"], "low");
 
     let path = format!("/transactions/{transfer}/speed-up");
-    assert_eq!(desk.initiator().post(&path, &json!({})).ok()["proposal"], Value::Null);
+    let sped_up = desk.initiator().post(&path, &json!({})).ok();
+    assert_eq!(sped_up.get("recovery_approval_id"), Some(&Value::Null), "{sped_up}");
     desk.await_attempt(&transfer, 2, "broadcast_at");
-    desk.post_and_approve(&path, &json!({ "max_fee": payment.max_fee.to_string() }));
+    let raise = json!({ "max_fee": payment.max_fee.to_string() });
+    desk.approve(&text(&desk.initiator().post(&path, &raise).ok(), "recovery_approval_id"));
     let last = desk.await_attempt(&transfer, 3, "broadcast_at");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
 

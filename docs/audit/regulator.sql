@@ -233,7 +233,7 @@ SELECT p.kind, p.state, p.initiator, p.approvals_needed,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
 FROM projections.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book_transfer')
 UNION ALL
-SELECT 'policy_tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
+SELECT 'policy_tightened', 'completed', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
   o.entry, m.log_size, m.log_root
 FROM projections.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
 COMMENT ON VIEW policy_and_users IS 'Every change that was asked for, also refused ones: of policies, users, signers and keys.';

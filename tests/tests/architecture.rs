@@ -93,7 +93,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "regulator",
+        "mirror",
         &[
             "strongroom-commands",
             "strongroom-rpc",

@@ -48,7 +48,7 @@ impl Binaries {
                 "observer",
                 "signer",
                 "replay",
-                "regulator",
+                "mirror",
                 "lightning-gate",
                 "recover",
             ] {
@@ -115,9 +115,9 @@ impl Binaries {
         Command::new(self.directory.join("strongroom-lightning-gate"))
     }
 
-    /// Returns a command that runs `strongroom-regulator`.
-    pub fn regulator(&self) -> Command {
-        Command::new(self.directory.join("strongroom-regulator"))
+    /// Returns a command that runs `strongroom-mirror`.
+    pub fn mirror(&self) -> Command {
+        Command::new(self.directory.join("strongroom-mirror"))
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::{Binaries, Deployment, binaries::run};
 use crate::{journey::TIMEOUT, regtest::process::Process};
 
-/// A running `strongroom-regulator follow`, which is killed on drop.
+/// A running `strongroom-mirror follow`, which is killed on drop.
 pub struct Regulator {
     binaries: Binaries,
     database: String,
@@ -18,11 +18,11 @@ impl Regulator {
         let directory = deployment.root.join("regulator");
         let desk = &deployment.desk;
         std::fs::create_dir_all(&directory).expect("a directory");
-        let mut follow = desk.binaries.regulator();
+        let mut follow = desk.binaries.mirror();
         follow.args(["follow", "--server", &desk.url, "--database", database]);
         follow.args(["--genesis", &desk.institution.genesis, "--token-file"]);
         follow.arg(&desk.institution.auditor.token_file);
-        let log = directory.join("strongroom-regulator.log");
+        let log = directory.join("strongroom-mirror.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("following"));
         let process = Process::start(follow, &directory, ready);
         let binaries = desk.binaries.clone();
@@ -31,7 +31,7 @@ impl Regulator {
 
     /// Runs an SQL query and returns CSV.
     pub fn ask(&self, sql: &str) -> String {
-        run(self.binaries.regulator().args(["query", sql, "--database", &self.database]))
+        run(self.binaries.mirror().args(["query", sql, "--database", &self.database]))
     }
 
     /// Repeats a query until `done` accepts the result. Panics with the last result on timeout.

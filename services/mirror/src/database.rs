@@ -139,7 +139,7 @@ impl Database {
         }
         let options: PgConnectOptions = url.parse().map_err(|error| failed(&error))?;
         let options = options
-            .application_name("strongroom-regulator")
+            .application_name("strongroom-mirror")
             .options([(DIRECT, "on")])
             .disable_statement_logging();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -204,7 +204,7 @@ async fn open(
 ) -> Result<Option<&'static str>, sqlx::Error> {
     let is_free: bool = sqlx::query_scalar(LOCK).fetch_one(&mut *db).await?;
     if !is_free {
-        return Ok(Some("is being written to by another strongroom-regulator"));
+        return Ok(Some("is being written to by another strongroom-mirror"));
     }
     let has_schema = "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'log')";
     let is_filled: bool = sqlx::query_scalar(has_schema).fetch_one(&mut *db).await?;

@@ -1,4 +1,4 @@
-//! The `strongroom-regulator` binary, which a regulator runs on their own host. It verifies an
+//! The `strongroom-mirror` binary, which a regulator runs on their own host. It verifies an
 //! institution's log, mirrors it into a database, and answers queries from there even if the
 //! institution's server is gone. It never writes to the log, except that `ask-name` has the
 //! institution record a request.
@@ -28,7 +28,7 @@ use uuid::Uuid;
 ///
 /// The exit codes are the same as for strongroom-replay.
 #[derive(Parser)]
-#[command(name = "strongroom-regulator", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(name = "strongroom-mirror", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Cli {
     #[command(subcommand)]
     command: Command,

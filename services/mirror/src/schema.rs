@@ -10,7 +10,7 @@ use strongroom_projections::{Column, Kind, PROJECTIONS, Projection};
 
 const SCHEMA: &str = include_str!("schema.sql");
 /// The line in [`SCHEMA`] that is replaced by the projections' tables.
-const PROJECTIONS_MARKER: &str = "-- Here `strongroom-regulator` creates a table in `history` and a view in `projections` for \
+const PROJECTIONS_MARKER: &str = "-- Here `strongroom-mirror` creates a table in `history` and a view in `projections` for \
                     each projection.\n";
 /// The value of `until` in a row's current version.
 pub(crate) const STILL: i64 = i64::MAX;

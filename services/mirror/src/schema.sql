@@ -1,9 +1,9 @@
--- The database of a regulator, on PostgreSQL 15 or newer. `strongroom-regulator` creates it, and fills it with what it
+-- The database of a regulator, on PostgreSQL 15 or newer. `strongroom-mirror` creates it, and fills it with what it
 -- has verified. docs/security/regulator.md says how to use it.
 --
 -- Begin with the views in the schema `public`: `status`, `positions`, `own_funds`, `coverage`, `movements`, `segregation`,
 -- `reconciliation`, `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
---   entry      the newest entry of the log that the row comes from: `strongroom-regulator receipt ENTRY` proves it
+--   entry      the newest entry of the log that the row comes from: `strongroom-mirror receipt ENTRY` proves it
 --   log_size   how many entries of the log were read for this result
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
 --
@@ -86,7 +86,7 @@ SELECT position AS log_size, encode(root, 'hex') AS log_root, (entry::jsonb ->> 
 FROM log.entries WHERE position = (SELECT log.asked());
 COMMENT ON VIEW log.moment IS 'One row: what the views'' rows are computed from.';
 
--- Here `strongroom-regulator` creates a table in `history` and a view in `projections` for each projection.
+-- Here `strongroom-mirror` creates a table in `history` and a view in `projections` for each projection.
 
 CREATE VIEW status AS
 SELECT m.log_size, m.log_root, m.log_time, greatest(c.confirmed_at, m.log_time) AS complete_until,
@@ -108,7 +108,7 @@ SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
 FROM projections.accounts a CROSS JOIN log.moment m WHERE a.kind = 'client';
 COMMENT ON VIEW positions IS 'What the institution owes each client. Its house accounts are in own_funds.';
-COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-regulator ask-name ACCOUNT` asks the institution for the name.';
+COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-mirror ask-name ACCOUNT` asks the institution for the name.';
 COMMENT ON COLUMN positions.amount IS 'What the client is owed.';
 COMMENT ON COLUMN positions.set_aside IS 'The part of amount that open withdrawals can use.';
 COMMENT ON COLUMN positions.frozen IS 'What the token''s issuer has frozen at the client''s addresses.';
@@ -254,7 +254,7 @@ DO $$ BEGIN
   EXECUTE format('REVOKE TEMPORARY ON DATABASE %I FROM PUBLIC', current_database());
 END $$;
 DO $$ BEGIN
-  -- So that `strongroom-regulator query` can act as an analyst.
+  -- So that `strongroom-mirror query` can act as an analyst.
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     EXECUTE format('GRANT strongroom_analyst TO %I', current_user);
   END IF;

@@ -57,7 +57,7 @@ fn a_regulator_notices_a_rewound_log() {
     regulator.wait(POSITIONS, |response| response.contains(&paid));
     regulator.wait("SELECT same_log FROM integrity", |response| response.ends_with("t\n"));
     let desk = &strongroom.desk;
-    let mut ask = desk.binaries.regulator();
+    let mut ask = desk.binaries.mirror();
     ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &desk.url]);
     let status = ask.arg("--token-file").arg(&desk.institution.auditor.token_file).status();
     assert!(status.unwrap().success());

@@ -1,4 +1,4 @@
-//! Tests `strongroom-regulator` on real exports, with its own PostgreSQL server. The exports are of
+//! Tests `strongroom-mirror` on real exports, with its own PostgreSQL server. The exports are of
 //! the sample log in `chains/testkit`.
 #![expect(
     clippy::unwrap_used,
@@ -8,9 +8,9 @@
 
 mod reading;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-regulator");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-mirror");
 
-/// Runs `strongroom-regulator`, and returns its exit code and output.
+/// Runs `strongroom-mirror`, and returns its exit code and output.
 fn run(arguments: &[&str]) -> (i32, String) {
     strongroom_store_testkit::run_binary(PROGRAM, arguments)
 }

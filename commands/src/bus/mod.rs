@@ -17,10 +17,12 @@ mod core;
 mod outcome;
 mod request;
 mod snapshot;
+mod snapshot_file;
 
 pub use outcome::{EventSummary, Outcome};
 pub use request::{CommandError, IdempotencyKey, Request};
 pub use snapshot::Snapshot;
+pub use snapshot_file::SnapshotFile;
 
 use self::core::Core;
 use crate::{LogClock, reasons};

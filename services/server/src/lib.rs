@@ -40,7 +40,6 @@ pub mod reasons;
 pub mod recovery;
 mod rejections;
 mod replicas;
-mod snapshots;
 mod traces;
 mod witness;
 
@@ -60,6 +59,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{
     Bus, LogClock,
+    bus::SnapshotFile,
     deadlines::Deadlines,
     worker::{Wakeup, Worker},
 };
@@ -76,8 +76,11 @@ use self::{
     checkpoints::CheckpointFile,
     data_directory::DataDirectory,
     jobs::Running,
-    snapshots::Snapshots,
 };
+
+/// How many entries must follow the last snapshot before a new one is written. Replaying fewer
+/// takes only seconds.
+const SNAPSHOT_AFTER_ENTRIES: u64 = 100_000;
 
 /// A started custody server, with its listeners and background jobs.
 pub struct Server {
@@ -85,7 +88,7 @@ pub struct Server {
     application: Application,
     worker: Worker,
     tasks: JoinSet<ServeError>,
-    snapshots: Snapshots,
+    snapshots: SnapshotFile,
 }
 
 /// Starts the monitor and the server, and serves until SIGTERM or SIGINT.
@@ -160,11 +163,11 @@ impl Server {
         let listening_addresses =
             ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;
         let reached = |position| _ = reached.send_replace(position);
-        let snapshots = Snapshots::new(directory.snapshot(), Arc::clone(&sealer));
+        let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
         let log_clock = LogClock::new(clock::now);
         let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
         // Write the snapshot now, while nothing else uses the bus.
-        snapshots.write_if_due(&bus).await;
+        snapshots.write_if_due(&bus, SNAPSHOT_AFTER_ENTRIES).await;
         if bus.read(|state| state.governance.in_force().is_err()) {
             return Err(ServeError::NoGovernance);
         }
@@ -256,7 +259,7 @@ impl Server {
         // After a failure, the in-memory state may be wrong, so it must not become a snapshot.
         if result.is_ok() {
             application.bus().durable().await;
-            snapshots.write_if_due(application.bus()).await;
+            snapshots.write_if_due(application.bus(), SNAPSHOT_AFTER_ENTRIES).await;
         }
         tracing::info!("stopped");
         result

@@ -1,16 +1,15 @@
-//! An encrypted snapshot of the state, which lets the server start without replaying the whole log.
+//! An encrypted snapshot of the state, which lets a server or a mirror start without replaying the
+//! whole log.
 
 use std::{io, path::PathBuf, sync::Arc};
 
-use strongroom_commands::{Bus, bus::Snapshot};
 use strongroom_secrets::{Sealer, SnapshotError};
 use tokio::task::{JoinError, spawn_blocking};
 
+use super::{Bus, Snapshot};
+
 /// The encryption context, which prevents another sealed file from being read as a snapshot.
 const CONTEXT: &str = "server/state";
-/// How many entries must follow the last snapshot before a new one is written. Replaying fewer
-/// takes only seconds.
-const MIN_NEW_ENTRIES: u64 = 100_000;
 
 /// Why a snapshot could not be read or written. The server continues without one.
 #[derive(Debug, thiserror::Error)]
@@ -21,19 +20,21 @@ enum SnapshotTaskError {
     Panicked(#[from] JoinError),
 }
 
+/// The file that holds a [`Snapshot`].
 #[derive(Clone)]
-pub(super) struct Snapshots {
+pub struct SnapshotFile {
     path: PathBuf,
     sealer: Arc<Sealer>,
 }
 
-impl Snapshots {
-    pub(super) const fn new(path: PathBuf, sealer: Arc<Sealer>) -> Self {
+impl SnapshotFile {
+    /// Names the file, which need not exist, and the sealer that encrypts it.
+    pub const fn new(path: PathBuf, sealer: Arc<Sealer>) -> Self {
         Self { path, sealer }
     }
 
     /// Reads the snapshot. Returns `None` unless it was written by this build of this server.
-    pub(super) async fn read(&self) -> Option<Snapshot> {
+    pub async fn read(&self) -> Option<Snapshot> {
         let Self { path, sealer } = self.clone();
         let read = run_blocking(move || {
             sealer.read_snapshot(&path, CONTEXT, |content| {
@@ -46,10 +47,10 @@ impl Snapshots {
         })
     }
 
-    /// Writes a snapshot if the next start would otherwise be slow. The bus must not be used
-    /// concurrently.
-    pub(super) async fn write_if_due(&self, bus: &Bus) {
-        if bus.applied() >= MIN_NEW_ENTRIES
+    /// Writes a snapshot if at least `min_new_entries` follow the last one. The bus must not be used
+    /// concurrently. A failure is only logged.
+    pub async fn write_if_due(&self, bus: &Bus, min_new_entries: u64) {
+        if bus.applied() >= min_new_entries
             && let Err(reason) = self.write(bus.clone()).await
         {
             tracing::warn!(%reason, "can't write a snapshot, so the next start will take longer");
@@ -81,9 +82,9 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("snapshot");
         let sealer = Sealer::create(home.path(), &Secret::new(b"p".to_vec())).unwrap();
-        let snapshots = Snapshots::new(path.clone(), Arc::new(sealer));
+        let snapshots = SnapshotFile::new(path.clone(), Arc::new(sealer));
         assert!(snapshots.read().await.is_none());
-        let bus = Bus::open(Arc::new(MemoryLog::default()), strongroom_service::clock::now)
+        let bus = Bus::open(Arc::new(MemoryLog::default()), || strongroom_domain::Timestamp::EPOCH)
             .await
             .unwrap();
         snapshots.write(bus).await.unwrap();

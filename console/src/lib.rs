@@ -63,6 +63,7 @@ mod search;
 mod security;
 pub mod sign_in;
 mod sign_ins;
+pub mod site;
 mod suspensions;
 mod users;
 mod wallets;

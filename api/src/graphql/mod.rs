@@ -9,9 +9,9 @@ mod subscription;
 
 use std::sync::Arc;
 
+pub use async_graphql::dynamic::SchemaError;
 use async_graphql::{
-    Error, ErrorExtensions as _, SDLExportOptions, Value as GraphqlValue,
-    dynamic::{Schema, SchemaError},
+    Error, ErrorExtensions as _, SDLExportOptions, Value as GraphqlValue, dynamic::Schema,
 };
 use async_graphql_axum::{GraphQLProtocol, GraphQLWebSocket};
 use axum::{

@@ -3,17 +3,16 @@
 
 use std::{iter::once, net::SocketAddr, sync::Arc, time::Duration};
 
-use async_graphql::dynamic::SchemaError;
-use axum::{Router, extract::DefaultBodyLimit, middleware, routing::get};
+use axum::{Router, routing::get};
 use strongroom_api::{
     application::Application,
     config::{Config, Limits},
     connections::Serving,
     failure::ApiError,
-    graphql::{self, Graph},
     rest::{self, Problem, ServerAddress, Shared},
     sign_in::SignIn,
 };
+use strongroom_console::site::{graph, router};
 use strongroom_store::Position;
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 
@@ -152,45 +151,6 @@ pub(super) fn starting(head: Position, progress: watch::Receiver<Position>) -> R
         async move { Problem(ApiError::Unavailable(reason)) }
     };
     Router::new().route("/healthz", get(rest::system::healthz)).fallback(wait)
-}
-
-fn graph(shared: &Shared, limits: &Limits) -> Result<Graph, SchemaError> {
-    // GraphQL resolvers call these routes. The outer request has already been authenticated, and
-    // its body size checked.
-    let fields = rest::api()
-        .route_layer(middleware::from_fn_with_state(
-            shared.clone(),
-            rest::authentication::check_caller,
-        ))
-        .layer(DefaultBodyLimit::disable())
-        .with_state(shared.clone());
-    graphql::graph(shared, limits, &fields)
-}
-
-/// Builds the router, with the middleware that every request passes through.
-fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
-    let queries = get(graphql::subscribe).post(graphql::query).with_state(graph);
-    rest::api()
-        // Console pages are excluded, because they contain the CSRF token.
-        .route_layer(middleware::from_fn(rest::tag_and_compress))
-        .merge(strongroom_console::routes())
-        .route("/graphql", queries)
-        // Layers run in reverse order: the last one sees the request first.
-        .route_layer(middleware::from_fn_with_state(shared.clone(), rest::authentication::check))
-        .route_layer(middleware::from_fn_with_state(
-            shared.address.clone(),
-            strongroom_console::serve_own_sections,
-        ))
-        .fallback(rest::system::nowhere)
-        .method_not_allowed_fallback(rest::system::not_this_method)
-        .layer(DefaultBodyLimit::max(limits.max_body_bytes))
-        .layer(middleware::from_fn_with_state(limits.request_timeout_s, rest::limits::time))
-        .layer(middleware::from_fn_with_state(
-            shared.address.clone(),
-            strongroom_console::finish_pages,
-        ))
-        .layer(middleware::from_fn_with_state(shared.clone(), rest::system::headers))
-        .with_state(shared)
 }
 
 #[cfg(test)]

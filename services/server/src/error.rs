@@ -66,7 +66,7 @@ pub enum ServeError {
     /// The GraphQL schema is invalid. This is a bug, because it is generated from the OpenAPI
     /// document.
     #[error("the GraphQL schema is invalid: {0}")]
-    GraphQl(#[from] async_graphql::dynamic::SchemaError),
+    GraphQl(#[from] strongroom_api::graphql::SchemaError),
     /// Authentication can't be set up, for example because an origin is invalid.
     #[error(transparent)]
     SignIn(#[from] SignInError),

@@ -79,7 +79,7 @@ pub use log::{AppendLog, BoxFuture, RawLog, RawOutcome, RawRow, ReadLog, Subscri
 pub use open::{OpenError, StoreOptions};
 pub use password::Password;
 pub use postgres::{PostgresAudit, PostgresLog};
-pub use proof::{consistency, inclusion, tree_head};
+pub use proof::{consistency, frontier, inclusion, tree_head};
 pub use read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 pub use sqlite::{
     SqliteLog,

@@ -73,6 +73,9 @@ pub struct StoreOptions {
     /// Pausing lets more appends share a commit, which saves CPU time. A lone caller is never
     /// delayed.
     pub max_commit_pause: Duration,
+    /// The size of the SQLite writer's page cache, in KiB. It mostly holds the index of idempotency
+    /// keys.
+    pub writer_cache_kib: u32,
     /// The number of connections for concurrent reads.
     pub readers: usize,
     /// The file that holds the database password, with mode 0600. Unused for SQLite.
@@ -82,6 +85,13 @@ pub struct StoreOptions {
 impl Default for StoreOptions {
     fn default() -> Self {
         let max_commit_pause = Duration::ZERO;
-        Self { queue: 4096, batch: 1024, max_commit_pause, readers: 4, password_file: None }
+        Self {
+            queue: 4096,
+            batch: 1024,
+            max_commit_pause,
+            writer_cache_kib: 64 * 1024,
+            readers: 4,
+            password_file: None,
+        }
     }
 }

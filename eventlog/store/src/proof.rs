@@ -9,7 +9,7 @@ use strongroom_eventlog::tree::{
     TILE_WIDTH, consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root,
     root_tiles, verify_consistency, verify_inclusion,
 };
-use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead};
+use strongroom_eventlog::{Digest, Frontier, Position, Tile, Tiles, TreeHead};
 
 use crate::log::ReadLog;
 use crate::read::ReadError;
@@ -24,6 +24,14 @@ pub async fn tree_head(log: &dyn ReadLog, size: u64) -> Result<TreeHead, ReadErr
     check_size(log, size)?;
     let tiles = read_tiles(log, root_tiles(size)).await?;
     head_of(size, &tiles)
+}
+
+/// Returns the frontier of the tree over all durable entries, from which a replica computes the
+/// roots of longer trees.
+pub async fn frontier(log: &dyn ReadLog) -> Result<Frontier, ReadError> {
+    let size = log.head().position.get();
+    let tiles = read_tiles(log, root_tiles(size)).await?;
+    Frontier::from_tiles(size, &tiles).map_err(|error| no_proof(size, error))
 }
 
 /// Returns the inclusion proof (audit path) for the entry at `position` in the tree over the first

@@ -2,8 +2,8 @@
 //! installs. It listens only on a Unix socket, and is cleaned up even if the test process is
 //! killed.
 //!
-//! `tests/postgres-es` is a separate workspace that includes this file by path, so `tempfile` is
-//! the only dependency allowed here.
+//! `sdk/rust` is a separate workspace whose test includes this file by path, so `tempfile` is the
+//! only dependency allowed here.
 
 #![allow(
     clippy::unwrap_used,

@@ -20,8 +20,12 @@ use uuid::Uuid;
 
 /// The number of entries requested per page.
 pub const PAGE: usize = 100;
-/// The size of a page of maximum-length entries, if JSON escaping doubles every byte.
-const MAX_RESPONSE_BYTES: usize = PAGE * 2 * (ENTRY_LIMIT + PAYLOAD_LIMIT);
+/// The limit on any response. A page of entries ends after 4 MiB, and JSON escaping can double that.
+const MAX_RESPONSE_BYTES: usize = 2 * ((4 << 20) + PAYLOAD_LIMIT) + PAGE * 4 * ENTRY_LIMIT;
+/// The response header in which the server reports the length of its log after a request.
+pub const LOG_POSITION_HEADER: &str = "strongroom-log-position";
+/// How the `detail` of the server's error begins while it has no witnessed checkpoint.
+pub const NO_CHECKPOINT_YET: &str = "there is no checkpoint yet";
 /// The request timeout, including the time that the server spends long polling.
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// How long a request's signature is valid, in seconds.
@@ -63,6 +67,21 @@ pub enum AskError {
     Refused(String),
 }
 
+/// A response with any status, whose body isn't parsed yet.
+pub struct RawResponse {
+    /// The HTTP status.
+    pub status: u16,
+    /// The value of [`LOG_POSITION_HEADER`], if the response has a valid one.
+    pub log_position: Option<u64>,
+    /// The body. One that is too long is truncated.
+    pub body: Vec<u8>,
+}
+
+#[derive(Deserialize)]
+struct NextCheckpoint {
+    note: String,
+}
+
 #[derive(Deserialize)]
 struct Page {
     items: Vec<FeedEntry>,
@@ -82,6 +101,32 @@ impl Client {
         Ok(Self { http, url, identity: Arc::new(identity) })
     }
 
+    /// Returns the server's origin.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Waits up to `wait_s` seconds for an entry after position `after`, and returns the signed note
+    /// of a checkpoint of the whole log. Its cosignatures are renewed if they are older than that.
+    pub async fn next_checkpoint(&self, after: u64, wait_s: u64) -> Result<String, AskError> {
+        let path = format!("/api/v1/log/checkpoint/next?after={after}&wait_s={wait_s}");
+        let (status, body) = self.request(Method::GET, &path, None).await?;
+        self.read(status, &body).map(|NextCheckpoint { note }| note)
+    }
+
+    /// Sends a GET, or with an idempotency key and a body, a POST. Any response is a success,
+    /// and is truncated after about `max_bytes`.
+    pub async fn forward(
+        &self,
+        path: &str,
+        post: Option<(&str, &Value)>,
+        max_bytes: usize,
+    ) -> Result<RawResponse, AskError> {
+        let method = if post.is_some() { Method::POST } else { Method::GET };
+        let (status, log_position, body) = self.exchange(method, path, post, max_bytes).await?;
+        Ok(RawResponse { status: status.as_u16(), log_position, body })
+    }
+
     /// Returns up to [`PAGE`] entries after position `after`. If there are none yet, the server
     /// waits up to `wait_s` seconds for one.
     pub async fn entries(&self, after: u64, wait_s: u64) -> Result<Vec<RawEntry>, AskError> {
@@ -95,10 +140,18 @@ impl Client {
         Ok(page.items.into_iter().map(pair).collect())
     }
 
-    /// Returns the latest checkpoint, or `None` if the server currently serves none.
+    /// Returns the latest checkpoint, or `None` if the server reports that it has none yet.
     pub async fn checkpoint(&self) -> Result<Option<String>, AskError> {
         let (status, body) = self.request(Method::GET, "/checkpoint", None).await?;
-        Ok(status.is_success().then(|| String::from_utf8_lossy(&body).into_owned()))
+        if status.is_success() {
+            return Ok(Some(String::from_utf8_lossy(&body).into_owned()));
+        }
+        // Any other failure, such as a proxy's, must not pass for an unwitnessed log.
+        if status == StatusCode::SERVICE_UNAVAILABLE && detail(&body).starts_with(NO_CHECKPOINT_YET)
+        {
+            return Ok(None);
+        }
+        self.read(status, &body)
     }
 
     /// Sends a GET request and returns the JSON response, which is unverified.
@@ -129,9 +182,7 @@ impl Client {
                 AskError::Unavailable(format!("{} gave an unexpected response: {error}", self.url))
             });
         }
-        let problem: Value = serde_json::from_slice(body).unwrap_or_default();
-        let detail = problem.get("detail").and_then(Value::as_str).unwrap_or_default();
-        let message = format!("{} responds with {status} {detail}", self.url);
+        let message = format!("{} responds with {status} {}", self.url, detail(body));
         let refusals = [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY];
         Err(if refusals.contains(&status) {
             AskError::Refused(message)
@@ -146,6 +197,18 @@ impl Client {
         path: &str,
         command: Option<(&str, &Value)>,
     ) -> Result<(StatusCode, Vec<u8>), AskError> {
+        let (status, _, body) = self.exchange(method, path, command, MAX_RESPONSE_BYTES).await?;
+        Ok((status, body))
+    }
+
+    /// Returns a response's status, its [`LOG_POSITION_HEADER`] and its body.
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        command: Option<(&str, &Value)>,
+        max_bytes: usize,
+    ) -> Result<(StatusCode, Option<u64>, Vec<u8>), AskError> {
         let target = format!("{}{path}", self.url);
         let body = command.map(|(_, body)| body.to_string());
         let mut headers = HeaderMap::new();
@@ -162,8 +225,10 @@ impl Client {
         }
         let result = async {
             let mut response = request.send().await?;
-            let body = read_body(&mut response).await?;
-            Ok::<_, reqwest::Error>((response.status(), body))
+            let body = read_body(&mut response, max_bytes).await?;
+            let position = response.headers().get(LOG_POSITION_HEADER);
+            let position = position.and_then(|value| value.to_str().ok()?.parse().ok());
+            Ok::<_, reqwest::Error>((response.status(), position, body))
         };
         result.await.map_err(|error| {
             // The root cause is the informative one, such as a refused connection.
@@ -212,6 +277,18 @@ impl Client {
     }
 }
 
+/// Returns the `detail` of a problem document, without control characters, which a terminal would
+/// interpret. It is empty for any other body.
+fn detail(body: &[u8]) -> String {
+    // Parsed into a `Value`, a hostile body would take 16 times its size.
+    #[derive(Default, Deserialize)]
+    struct Problem {
+        detail: String,
+    }
+    let Problem { detail } = serde_json::from_slice(body).unwrap_or_default();
+    detail.chars().take(1_000).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
 fn insert(headers: &mut HeaderMap, name: &'static str, value: &str) -> Result<(), AskError> {
     let mut value = HeaderValue::from_str(value)
         .map_err(|_| AskError::Refused(format!("invalid value for the header {name}")))?;
@@ -220,13 +297,13 @@ fn insert(headers: &mut HeaderMap, name: &'static str, value: &str) -> Result<()
     Ok(())
 }
 
-/// Reads a body, stopping after [`MAX_RESPONSE_BYTES`] so that a malicious server can't exhaust
+/// Reads a body, stopping after `max_bytes` so that a malicious server can't exhaust
 /// memory. A truncated response isn't valid JSON, so it results in an error.
-async fn read_body(response: &mut Response) -> Result<Vec<u8>, reqwest::Error> {
+async fn read_body(response: &mut Response, max_bytes: usize) -> Result<Vec<u8>, reqwest::Error> {
     let mut body = Vec::new();
     while let Some(part) = response.chunk().await? {
         body.extend_from_slice(&part);
-        if body.len() > MAX_RESPONSE_BYTES {
+        if body.len() > max_bytes {
             break;
         }
     }

@@ -13,8 +13,8 @@ use std::{
 };
 use strongroom_domain::{Digest, Head, RecordedEntry, State, governance::ActiveGovernance};
 use strongroom_eventlog::{
-    EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::RawEntry,
-    leaf_hash,
+    Checkpoint, EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint,
+    export::RawEntry, leaf_hash,
 };
 use strongroom_replay::{Expected, Fault, LogFinding, LogSource, Verifier};
 use tokio::runtime::Runtime;
@@ -225,6 +225,8 @@ impl<K: CopyStorage> Follower<K> {
             .read(|state| state.governance.in_force().and_then(ActiveGovernance::witness_policy));
         let policy = policy.map_err(|error| bad(&error))?;
         let checkpoint = policy.witnessed_checkpoint(&note).map_err(|error| bad(&error))?;
+        // Stored before it is compared, because one that contradicts the log is evidence.
+        self.copy.witnessed(&checkpoint, &policy)?;
         let seen = checkpoint.head();
         let size = self.size();
         if seen.size > size {
@@ -234,7 +236,6 @@ impl<K: CopyStorage> Follower<K> {
             );
             return Err(LogFinding::at(Fault::Truncated, size, message));
         }
-        self.copy.witnessed(&checkpoint, &policy)?;
         match self.copy.root(seen.size)? {
             Some(root) if root != seen.root => Err(forked(seen.size, root, seen.root)),
             // If these entries aren't stored yet, the next checkpoint covers them.
@@ -331,7 +332,11 @@ impl<K: CopyStorage> Follower<K> {
         mut wait_s: u64,
     ) -> Result<(), Trouble> {
         // Fetching the checkpoint first obliges the server to serve every entry that it covers.
-        let checkpoint = runtime.block_on(server.checkpoint())?;
+        // A failure is reported last, so that a flood of that public route doesn't block entries.
+        let checkpoint = runtime.block_on(server.checkpoint());
+        let note = checkpoint.iter().flatten().find_map(|text| text.parse::<Note>().ok());
+        let claimed = note.and_then(|note| note.text().parse::<Checkpoint>().ok());
+        let promised = claimed.map_or(0, |claimed| claimed.head().size);
         loop {
             let page = runtime.block_on(server.entries(self.size(), wait_s))?;
             let count = page.len();
@@ -344,12 +349,13 @@ impl<K: CopyStorage> Follower<K> {
                 self.add(pair)?;
             }
             self.store()?;
-            if count < PAGE {
+            // A page of large entries can be short before the end of the log.
+            if count == 0 || (count < PAGE && self.size() >= promised) {
                 break;
             }
             wait_s = 0;
         }
-        match checkpoint.map_or(Ok(()), |text| self.check_checkpoint(&text)) {
+        match checkpoint?.map_or(Ok(()), |text| self.check_checkpoint(&text)) {
             // The witnesses may have changed since this checkpoint was signed, so retry with the
             // next one.
             Err(finding) if finding.fault == Fault::BadCheckpoint => {

@@ -56,5 +56,7 @@
 mod client;
 mod follower;
 
-pub use client::{AskError, Client, Identity, PAGE, Sign};
+pub use client::{
+    AskError, Client, Identity, LOG_POSITION_HEADER, NO_CHECKPOINT_YET, PAGE, RawResponse, Sign,
+};
 pub use follower::{CopyStorage, Follower, Verified, VerifiedLog};

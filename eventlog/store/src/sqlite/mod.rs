@@ -91,7 +91,7 @@ impl SqliteLog {
         schema::check_sqlite()?;
         // Lock first: `schema::writer` rewrites the WAL, and no other process may append meanwhile.
         let lock = WriteLock::take(path)?;
-        let db = schema::writer(path)?;
+        let db = schema::writer(path, options.writer_cache_kib)?;
         sync_directory(path)?;
         let (sequencer, queue) = Sequencer::new(query::verified_tip(&db)?, options);
         let pool = Arc::new(Pool::open(path, options.readers)?);

@@ -80,7 +80,7 @@ pub(crate) fn check_sqlite() -> Result<(), OpenError> {
 
 /// Opens the only writing connection, and creates the tables if the file is new. The caller must
 /// hold the write lock.
-pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
+pub(crate) fn writer(path: &Path, cache_kib: u32) -> Result<Connection, OpenError> {
     rewrite_wal(path)?;
     let db = Connection::open_with_flags(
         path,
@@ -92,12 +92,14 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
     enable_wal(&db)?;
     // SQLite's automatic checkpoint ignores a failed fsync, so `Committer::checkpoint` replaces it.
     // `trusted_schema` and `cell_size_check` guard against a corrupt or tampered file. The WAL file
-    // is truncated to 64 MiB after use, and the page cache is limited to 64 MiB.
+    // is truncated to 64 MiB after use.
     db.execute_batch(
         "PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0; PRAGMA recursive_triggers = ON;
-         PRAGMA journal_size_limit = 67108864; PRAGMA cache_size = -65536;
+         PRAGMA journal_size_limit = 67108864;
          PRAGMA trusted_schema = OFF; PRAGMA cell_size_check = ON;",
     )?;
+    // A negative size is in KiB.
+    db.pragma_update(None, "cache_size", i64::from(cache_kib).saturating_neg())?;
     let synchronous: i32 = db.query_row("PRAGMA synchronous", [], |row| row.get(0))?;
     if synchronous != 2 {
         return Err(OpenError::Unavailable(format!(

@@ -9,9 +9,9 @@ use crate::check_content;
 use strongroom_domain::{
     Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp,
     UnreadableEntry,
-    audit::{VerifiedState, Violation, decide_entry},
+    audit::{VerifiedState, Violation, decide_entry, verify_entry},
 };
-use strongroom_eventlog::{ChainError, HashChain};
+use strongroom_eventlog::{ChainError, HashChain, export::RawEntry};
 
 /// Validates `command` and returns the events that the server may append. The list is empty if the
 /// command changes nothing.
@@ -34,6 +34,16 @@ pub fn accept(
     after_each: impl FnMut(&State, RecordedEvent<'_>),
 ) -> Result<(), Violation> {
     verified.extend_each(recorded, check_content, after_each)
+}
+
+/// Verifies that an encoded entry may follow `state`, and returns it decoded. Unlike [`accept`], it
+/// also checks the hash chain, and doesn't apply the entry.
+pub fn verify_next(state: &State, raw: &RawEntry) -> Result<RecordedEntry, InvalidEntry> {
+    let mut chain = HashChain::resume(state.head);
+    let entry = chain.extend(&raw.entry, &raw.payload)?;
+    let recorded = RecordedEntry::read(&entry, chain.head().leaf, &raw.payload)?;
+    verify_entry(state, &recorded, check_content)?;
+    Ok(recorded)
 }
 
 /// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.

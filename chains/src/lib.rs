@@ -79,7 +79,7 @@ pub use address::{
 pub use check::{CheckedTx, TransferContext, check, check_content};
 pub use conflict_set::ConflictSet;
 pub use device_key::{DevicePublicKey, DevicePublicKeyError};
-pub use entry::{InvalidEntry, LogVerifier, accept, admit};
+pub use entry::{InvalidEntry, LogVerifier, accept, admit, verify_next};
 pub use family::{
     ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
     family, planner,

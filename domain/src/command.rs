@@ -27,7 +27,7 @@ use crate::{
     lists,
     policy::{Label, Policy},
     price,
-    proposal::Subject,
+    proposal::{self, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer, subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
@@ -56,6 +56,8 @@ pub enum Command {
     /// Opens a proposal about `subject`. Transfers, new keys and changes of key shares have their
     /// own commands.
     Propose { proposal: ProposalId, subject: Subject, initiator: UserId, expires_at: Timestamp },
+    /// Records that an order for a book transfer was refused, so that it can never be posted.
+    BlockBookTransfer(proposal::Blocked),
     /// Records that a user approved or rejected a proposal.
     CastVote {
         proposal: ProposalId,
@@ -218,6 +220,8 @@ pub enum Command {
         initiator: UserId,
         expires_at: Timestamp,
     },
+    /// Records that an order for a withdrawal or a call was refused, so that it can never be paid.
+    BlockTransfer(transfer::Blocked),
     /// Lets a deferred transfer be signed as soon as it is approved. This only schedules it: the
     /// command has no signature, so a compromised server can forge it.
     RequestSigning { transfer: TransferId, user: UserId },
@@ -392,6 +396,8 @@ impl Command {
         | Self::QuarantineKey { quarantined: Quarantined { reason, .. }, .. }
         | Self::LoseSigner { reason, .. }
         | Self::RecordRefusal { refused: AttemptRefused { reason, .. }, .. }
+        | Self::BlockTransfer(transfer::Blocked { reason, .. })
+        | Self::BlockBookTransfer(proposal::Blocked { reason, .. })
         | Self::FailTransfer { reason, .. }
         | Self::FailTransferOnChain { reason, .. } = self
         {

@@ -393,6 +393,11 @@ impl Network {
         !matches!(self.class(), NetworkClass::Local) && !self.has_own_node()
     }
 
+    /// Whether the network's coins may have value: it is a mainnet or a custom network.
+    pub const fn may_have_real_funds(self) -> bool {
+        matches!(self.class(), NetworkClass::Mainnet | NetworkClass::Custom)
+    }
+
     /// Returns the chain ID (EIP-155), or `None` if this is not an EVM network.
     pub fn chain_id(self) -> Option<u64> {
         self.reference().parse().ok().filter(|_| self.namespace() == "eip155")

@@ -6,18 +6,20 @@
 //! once, however often the server submits it. [`crate::decide`] runs these checks first.
 //!
 //! For a week, readers also refuse the external ID with another order date, or from another account
-//! of the same client. After that, only the server's API does, from a projection.
+//! of the same client. When they prune it, they close its order date and all earlier ones. So a
+//! client, an external ID and an order date identify at most one order, forever. Only the API
+//! refuses the external ID with a *later* date after that week, from a projection.
 
 use crate::{
     AccountId, ClientId, Command, Digest, ErrorCode, Event, Intent, ProposalId, Refusal, State,
     Stream, Timestamp, TransferId,
     id::{dated, is_derived},
     policy::Label,
-    proposal::{ProposalEvent, Subject},
+    proposal::{self, BookTransfer, Opened, ProposalEvent, Subject},
     reasons,
     state::packed,
     text::as_text,
-    transfer::TransferEvent,
+    transfer::{self, Requested, TransferEvent},
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -118,31 +120,54 @@ pub(crate) struct RecentOrders {
     transfers: BTreeMap<Digest, TransferId>,
     #[serde(deserialize_with = "packed")]
     book_transfers: BTreeMap<Digest, ProposalId>,
+    /// The latest order date of any pruned order. The highest pruned ID isn't enough: the same order
+    /// from another account of its client has another ID, which may be higher.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    closed_through: Option<Date>,
 }
 
 impl RecentOrders {
-    /// Records the order that `event` places, if any, and returns the key by which to prune it.
+    /// Records the order that `event` places or blocks, if any, and returns the key by which to
+    /// prune it.
     pub(crate) fn track(&mut self, stream: Stream, event: &Event) -> Option<Digest> {
-        if let Event::Transfer(TransferEvent::Requested(requested)) = event {
-            let key = transfer_key(requested.client, requested.intent.external_id.as_ref()?);
-            self.transfers.insert(key, requested.intent.transfer);
+        if let Event::Transfer(
+            TransferEvent::Requested(Requested { client, intent, .. })
+            | TransferEvent::Blocked(transfer::Blocked { client, intent, .. }),
+        ) = event
+        {
+            let key = transfer_key(*client, intent.external_id.as_ref()?);
+            self.transfers.insert(key, intent.transfer);
             return Some(key);
         }
-        let (Stream::Proposal(id), Event::Proposal(ProposalEvent::Opened(opened))) =
-            (stream, event)
+        let (
+            Stream::Proposal(id),
+            Event::Proposal(
+                ProposalEvent::Opened(Opened { subject: Subject::BookTransfer(order), .. })
+                | ProposalEvent::Blocked(proposal::Blocked { order, .. }),
+            ),
+        ) = (stream, event)
         else {
             return None;
         };
-        let Subject::BookTransfer(book_transfer) = &opened.subject else { return None };
-        let key = book_transfer_key(&book_transfer.external_id);
+        let key = book_transfer_key(&order.external_id);
         self.book_transfers.insert(key, id);
         Some(key)
     }
 
-    /// Prunes an order.
+    /// Prunes an order, and closes its order date.
     pub(crate) fn remove(&mut self, key: &Digest) {
-        self.transfers.remove(key);
-        self.book_transfers.remove(key);
+        let transfer = self.transfers.remove(key).map(TransferId::date);
+        let book_transfer = self.book_transfers.remove(key).map(ProposalId::date);
+        let date = transfer.or(book_transfer).map(Date::from_timestamp);
+        self.closed_through = self.closed_through.max(date);
+    }
+
+    /// Refuses a date for which an order may have been pruned.
+    fn check_date(&self, date: Date) -> Result<(), Refusal> {
+        if Some(date) <= self.closed_through {
+            return ErrorCode::IdDate.refuse(reasons::id_too_old(date.start()));
+        }
+        Ok(())
     }
 }
 
@@ -155,39 +180,50 @@ fn book_transfer_key(external_id: &Label) -> Digest {
     Digest::tagged("strongroom/book-transfer-order/v1", &[external_id.as_str()])
 }
 
-/// Returns the transfer that has the intent's external ID, as far as the state remembers.
-fn earlier_transfer(state: &State, intent: &Intent) -> Option<TransferId> {
-    let external_id = intent.external_id.as_ref()?;
-    if state.transfers.contains_key(&intent.transfer) {
-        return Some(intent.transfer);
+/// Checks an order for a withdrawal. `client` is `None` if the paying account doesn't exist.
+fn check_transfer(state: &State, intent: &Intent, client: Option<ClientId>) -> Result<(), Refusal> {
+    let Some((external_id, date)) = intent.external_id.as_ref().zip(intent.order_date()) else {
+        return Ok(());
+    };
+    let same_id = state.transfers.contains_key(&intent.transfer).then_some(&intent.transfer);
+    let earlier =
+        same_id.or_else(|| state.orders.transfers.get(&transfer_key(client?, external_id)));
+    if let Some(earlier) = earlier {
+        return ErrorCode::ExternalIdConflict
+            .refuse(reasons::external_id_used_by_transfer(*earlier));
     }
-    let client = state.active_account(intent.account).ok()?.client;
-    state.orders.transfers.get(&transfer_key(client, external_id)).copied()
+    state.orders.check_date(date)
 }
 
-/// Like [`earlier_transfer`], for a book transfer whose proposal would get the ID `id`.
-fn earlier_book_transfer(state: &State, id: ProposalId, external_id: &Label) -> Option<ProposalId> {
-    if state.proposals.contains_key(&id) {
-        return Some(id);
+/// Checks an order for a book transfer.
+fn check_book_transfer(state: &State, order: &BookTransfer) -> Result<(), Refusal> {
+    let id = ProposalId::for_order(&order.external_id, order.order_date);
+    let same_id = state.proposals.contains_key(&id).then_some(&id);
+    let key = book_transfer_key(&order.external_id);
+    if let Some(earlier) = same_id.or_else(|| state.orders.book_transfers.get(&key)) {
+        return ErrorCode::ExternalIdConflict
+            .refuse(reasons::external_id_used_by_book_transfer(*earlier));
     }
-    state.orders.book_transfers.get(&book_transfer_key(external_id)).copied()
+    state.orders.check_date(order.order_date)
 }
 
-/// Refuses an order whose external ID was already used.
+/// Refuses to place or block an order whose external ID was already used, or may have been.
 ///
 /// This must run before all other rules. The first request may have used up the balance or the
 /// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
-    let duplicate = if let Command::RequestTransfer { intent, .. } = command {
-        earlier_transfer(state, intent).map(reasons::external_id_used_by_transfer)
-    } else if let Command::Propose { proposal, subject: Subject::BookTransfer(order), .. } = command
+    if let Command::RequestTransfer { intent, .. } = command {
+        let client = state.active_account(intent.account).ok().map(|account| account.client);
+        check_transfer(state, intent, client)
+    } else if let Command::BlockTransfer(blocked) = command {
+        check_transfer(state, &blocked.intent, Some(blocked.client))
+    } else if let Command::Propose { subject: Subject::BookTransfer(order), .. }
+    | Command::BlockBookTransfer(proposal::Blocked { order, .. }) = command
     {
-        earlier_book_transfer(state, *proposal, &order.external_id)
-            .map(reasons::external_id_used_by_book_transfer)
+        check_book_transfer(state, order)
     } else {
-        None
-    };
-    duplicate.map_or(Ok(()), |reason| ErrorCode::ExternalIdConflict.refuse(reason))
+        Ok(())
+    }
 }
 
 /// Checks that an order's transfer ID is derived from its external ID, and that any other

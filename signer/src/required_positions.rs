@@ -124,6 +124,7 @@ impl RequiredPositions {
             | TransferEvent::SigningRequested(_)
             | TransferEvent::AttemptBroadcast(_) => {}
             TransferEvent::Refused(_)
+            | TransferEvent::Blocked(_)
             | TransferEvent::Confirmed(_)
             | TransferEvent::Finalized(_)
             | TransferEvent::CanceledOnChain(_)

@@ -10,6 +10,8 @@ mod web_authn;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use web_authn::origin_host;
+
 use crate::{Bytes, ErrorCode, Refusal, approval_message, reasons};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};

@@ -100,33 +100,41 @@ pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Resu
     if !(1..=MAX_CREDENTIAL_BYTES).contains(&credential.as_slice().len()) {
         return refuse(reasons::passkey_credential_id_invalid(MAX_CREDENTIAL_BYTES));
     }
-    let (host, port) = match origin.split_once("://") {
-        Some(("https", authority)) => authority.split_once(':').unwrap_or((authority, "")),
-        // Browsers allow passkeys over plain HTTP only on localhost.
-        Some(("http", authority)) => {
-            let (host, port) = authority.split_once(':').unwrap_or((authority, ""));
-            if host != "localhost" {
-                return refuse(reasons::passkey_origin_not_https(origin));
-            }
-            (host, port)
-        }
-        _ => return refuse(reasons::passkey_origin_not_https(origin)),
-    };
-    let is_host = |host: &str| {
-        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-.".contains(&b);
-        (1..=MAX_HOST_BYTES).contains(&host.len()) && host.bytes().all(is_allowed)
-    };
-    // Browsers omit the default port (RFC 6454), so an origin that has it would never match.
-    let default_port = if origin.starts_with("https:") { 443 } else { 80 };
-    let is_port_valid = port.is_empty() && !origin.ends_with(':')
-        || port.parse::<u16>().is_ok_and(|n| n != default_port && n.to_string() == port);
-    if !is_host(host) || !is_host(rp_id) || !is_port_valid {
-        return refuse(reasons::passkey_origin_malformed(origin, rp_id));
+    if !is_secure(origin) {
+        return refuse(reasons::passkey_origin_not_https(origin));
     }
+    let Some(host) = origin_host(origin).filter(|_| is_host(rp_id)) else {
+        return refuse(reasons::passkey_origin_malformed(origin, rp_id));
+    };
     let belongs = host == rp_id || host.strip_suffix(rp_id).is_some_and(|rest| rest.ends_with('.'));
     if belongs {
         Ok(())
     } else {
         refuse(reasons::passkey_origin_outside_relying_party(origin, rp_id))
     }
+}
+
+/// Returns the host of `origin`, if passkeys work there and it is spelled as browsers serialize it.
+pub(crate) fn origin_host(origin: &str) -> Option<&str> {
+    let (scheme, authority) = origin.split_once("://")?;
+    let (host, port) = authority.split_once(':').unzip();
+    let host = host.unwrap_or(authority);
+    // Browsers omit the default port (RFC 6454), so an origin that has it would never match.
+    let default_port = if scheme == "https" { 443 } else { 80 };
+    let is_port =
+        |port: &str| port.parse::<u16>().is_ok_and(|n| n != default_port && n.to_string() == port);
+    (is_secure(origin) && is_host(host) && port.is_none_or(is_port)).then_some(host)
+}
+
+/// Browsers allow passkeys over plain HTTP only on localhost.
+fn is_secure(origin: &str) -> bool {
+    origin.starts_with("https://")
+        || origin == "http://localhost"
+        || origin.starts_with("http://localhost:")
+}
+
+fn is_host(host: &str) -> bool {
+    let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+    let is_label = |label: &str| !label.is_empty() && label.bytes().all(is_allowed);
+    host.len() <= MAX_HOST_BYTES && host.split('.').all(is_label)
 }

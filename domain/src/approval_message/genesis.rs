@@ -6,7 +6,7 @@
 
 use super::{
     Message,
-    governance::{describe_build, describe_user, quorums, witnesses},
+    governance::{describe_build, describe_user, origins, quorums, witnesses},
     phrase, policy,
 };
 use crate::{
@@ -37,9 +37,20 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
         .and(witnesses(&ActiveGovernance::from(governance)))
         .line("who must approve:")
         .and(quorums(&governance.quorums))
+        .and(describe_origins(governance))
         .line(phrase!("policy with SHA-256 {}:", policy::hash(&governance.policy)))
         .and(policy::whole(&governance.policy))
         .to_string()
+}
+
+fn describe_origins(governance: &GovernanceConfig) -> Message {
+    let GovernanceConfig { approval_origins, compliance_origins, .. } = governance;
+    if approval_origins.is_empty() {
+        return Message::default();
+    }
+    Message::default()
+        .line("where passkeys may sign:")
+        .and(origins(approval_origins, compliance_origins))
 }
 
 fn describe_signer(signer: &Enrollment) -> Message {

@@ -15,6 +15,7 @@ use crate::{
     policy::Requirement,
     signer::SignerBuild,
 };
+use std::collections::BTreeSet;
 
 /// Lists a user's roles, groups, approval keys and invitation.
 pub(crate) fn describe_user(user: &User) -> Message {
@@ -39,6 +40,15 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
             .line(phrase!("    credential {}", credential))
             .line(phrase!("    origin {}, relying party {}", origin, rp_id)),
     }
+}
+
+/// Lists the origins whose passkeys may vote.
+pub(crate) fn origins(approval: &BTreeSet<String>, compliance: &BTreeSet<String>) -> Message {
+    let limited = |origin| phrase!("  {}, only for compliance officers' decisions", origin);
+    Message::default()
+        .lines(approval.is_empty().then_some("  any origin, including the custody server's"))
+        .lines(approval.iter().map(|origin| phrase!("  {}", origin)))
+        .lines(compliance.iter().map(limited))
 }
 
 /// Describes the build that a signer reports running, and its HSM if it has one.

@@ -36,6 +36,7 @@ use crate::{
     Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
     account::{AccountKind, ActiveAccount},
     approval_key::VoteEvidence,
+    governance::{Role, SignaturePurpose},
     labels::LabelTarget,
     proposal::Votes,
     reasons,
@@ -146,7 +147,7 @@ pub(crate) fn verify_vote(
     signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
     let text = approval(state, context, votes, signed.vote, signed.approver);
-    verify_message(state, &text, signed)
+    verify_message(state, &text, signed, SignaturePurpose::for_subject(&votes.opened.subject))
 }
 
 /// Verifies a vote's signature over `text`, the message of a bulk approval.
@@ -155,20 +156,23 @@ pub(crate) fn verify_bulk_approval(
     text: &str,
     signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
-    Ok(VerifiedVote { is_bulk: true, ..verify_message(state, text, signed)? })
+    let verified = verify_message(state, text, signed, SignaturePurpose::General)?;
+    Ok(VerifiedVote { is_bulk: true, ..verified })
 }
 
-/// Checks that the voter has the approver role, that the key is enrolled for them, and that it
-/// signed `text`. Whether a suspension excludes the vote depends on the proposal, so the caller
-/// checks that.
-fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<VerifiedVote, Refusal> {
+/// Checks that the voter has the approver role, that the key is enrolled for them and may sign for
+/// `purpose`, and that it signed `text`. Whether a suspension excludes the vote depends on the
+/// proposal, so the caller checks that.
+fn verify_message(
+    state: &State,
+    text: &str,
+    signed: &SignedVote,
+    purpose: SignaturePurpose,
+) -> Result<VerifiedVote, Refusal> {
     let SignedVote { approver, ref key, ref evidence, .. } = *signed;
-    let user =
-        state.governance.in_force()?.enrolled_with(approver, crate::governance::Role::Approver)?;
-    let Some(key) = user.approval_key(key) else {
-        return ErrorCode::ApprovalKeyUnknown
-            .refuse(reasons::vote_key_not_enrolled(key.to_string(), approver));
-    };
+    let governance = state.governance.in_force()?;
+    let user = governance.enrolled_with(approver, Role::Approver)?;
+    let key = governance.signing_key(user, key, purpose)?;
     if !key.verify(text, evidence) {
         return ErrorCode::ApprovalSignature.refuse(reasons::vote_signature_invalid());
     }

@@ -75,6 +75,27 @@ pub fn decide_entry(
     Ok(events)
 }
 
+/// Checks that `recorded` may follow `state`, with [`decide_entry`]. The caller must already have
+/// verified the entry's bytes and the hash chain.
+pub fn verify_entry(
+    state: &State,
+    recorded: &RecordedEntry,
+    check_content: ContentCheck,
+) -> Result<(), Violation> {
+    let position = recorded.head.position;
+    let unlawful = |refusal| Violation::Unlawful { position, refusal };
+    if Some(position) != state.head.position.next() {
+        return Err(Violation::Order { position, head: state.head.position });
+    }
+    let events =
+        decide_entry(state, &recorded.command, recorded.time, check_content).map_err(unlawful)?;
+    if events.is_empty() || events != recorded.events {
+        let reason = reasons::entry_events_mismatch();
+        return Err(unlawful(Refusal::new(ErrorCode::LogUnlawful, reason)));
+    }
+    Ok(())
+}
+
 impl VerifiedState {
     /// Returns the state after the last verified entry.
     pub const fn state(&self) -> &State {
@@ -86,7 +107,7 @@ impl VerifiedState {
         self.state.head
     }
 
-    /// Verifies the next entry with [`decide_entry`] and applies it, calling `after_each` with the
+    /// Verifies the next entry with [`verify_entry`] and applies it, calling `after_each` with the
     /// state after each event.
     ///
     /// The caller must already have verified the entry's bytes and the hash chain.
@@ -100,17 +121,8 @@ impl VerifiedState {
         check_content: ContentCheck,
         after_each: impl FnMut(&State, RecordedEvent<'_>),
     ) -> Result<(), Violation> {
+        verify_entry(&self.state, recorded, check_content)?;
         let position = recorded.head.position;
-        let unlawful = |refusal| Violation::Unlawful { position, refusal };
-        if Some(position) != self.state.head.position.next() {
-            return Err(Violation::Order { position, head: self.state.head.position });
-        }
-        let events = decide_entry(&self.state, &recorded.command, recorded.time, check_content)
-            .map_err(unlawful)?;
-        if events.is_empty() || events != recorded.events {
-            let reason = reasons::entry_events_mismatch();
-            return Err(unlawful(Refusal::new(ErrorCode::LogUnlawful, reason)));
-        }
         let evolved = self.state.evolve_each(recorded, after_each);
         evolved.map_err(|error| Violation::Corrupt { position, error })
     }

@@ -11,6 +11,7 @@
 mod accounts;
 mod balance_deposits;
 pub(crate) mod batch;
+mod blocked_orders;
 mod bulk_approval;
 pub(crate) mod calls;
 mod ceremony;
@@ -209,6 +210,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let command = C::RequestTransfer { intent, proposal, initiator, expires_at };
             Ok(request::defer_signing(transfer, decide(state, command, now)?))
         }
+        C::BlockTransfer(blocked) => blocked_orders::block_transfer(state, blocked, now),
+        C::BlockBookTransfer(blocked) => blocked_orders::block_book_transfer(state, blocked, now),
         C::RequestSigning { transfer, user } => request::request_signing(state, transfer, user),
         C::RequestRefill { intent, to, proposal, expires_at } => {
             let new_proposal = NewProposal { id: proposal, initiator: UserId::SERVER, expires_at };

@@ -1,5 +1,6 @@
 //! Changes to the governance configuration other than the policy and the signers: users, service
-//! accounts, quorums, witnesses, admitted builds, the log's keys and its protocol version.
+//! accounts, quorums, witnesses, admitted builds, approval origins, the log's keys and its
+//! protocol version.
 //!
 //! Each [`UserChange`] is the subject of a proposal; `quorums.rs` defines who must approve it. It
 //! is first applied to a copy of the configuration, and refused if the result is invalid, for
@@ -71,6 +72,15 @@ pub enum UserChange {
         /// The SHA-256 and unique display name of each admitted build.
         builds: BTreeMap<Digest, Label>,
     },
+    /// Replaces the web origins whose passkeys may vote. Votes signed with other passkeys no longer
+    /// count.
+    ChangeApprovalOrigins {
+        /// The complete new list. If empty, passkeys of any origin may vote.
+        approval_origins: BTreeSet<String>,
+        /// The complete new list of further origins, whose passkeys compliance officers may use
+        /// for compliance decisions only.
+        compliance_origins: BTreeSet<String>,
+    },
     /// Replaces both checkpoint signing keys. As in a rollback, the log gets a new origin (its name
     /// in checkpoints), so that each origin has exactly one pair of keys.
     ChangeLogKeys {
@@ -101,6 +111,7 @@ impl UserChange {
             Self::ChangeQuorums(_) => "change_quorums",
             Self::ChangeWitnesses(_) => "change_witnesses",
             Self::ChangeBuilds { .. } => "change_builds",
+            Self::ChangeApprovalOrigins { .. } => "change_approval_origins",
             Self::ChangeLogKeys { .. } => "change_log_keys",
             Self::ChangeProtocolVersion { .. } => "change_protocol_version",
         }
@@ -120,6 +131,7 @@ impl UserChange {
             Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangeBuilds { .. }
+            | Self::ChangeApprovalOrigins { .. }
             | Self::ChangeLogKeys { .. }
             | Self::ChangeProtocolVersion { .. } => None,
         }
@@ -139,6 +151,7 @@ impl ActiveGovernance {
             next.check_witnesses()?;
         }
         next.check()?;
+        next.check_keys_of(change)?;
         next.check_observers(self)?;
         Ok(next)
     }
@@ -196,22 +209,21 @@ impl ActiveGovernance {
                 }
                 self.suspensions.lift(*service_account);
             }
-            UserChange::ChangeQuorums(quorums) => {
-                if self.quorums == *quorums {
-                    return refuse(reasons::quorums_unchanged());
-                }
-                self.quorums = quorums.clone();
+            UserChange::ChangeQuorums(quorums) if self.quorums == *quorums => {
+                return refuse(reasons::quorums_unchanged());
             }
-            UserChange::ChangeWitnesses(witnessing) => {
-                if self.witnessing == *witnessing {
-                    return refuse(reasons::witnesses_unchanged());
-                }
-                self.witnessing = witnessing.clone();
+            UserChange::ChangeQuorums(quorums) => self.quorums = quorums.clone(),
+            UserChange::ChangeWitnesses(witnessing) if self.witnessing == *witnessing => {
+                return refuse(reasons::witnesses_unchanged());
             }
+            UserChange::ChangeWitnesses(witnessing) => self.witnessing = witnessing.clone(),
             UserChange::ChangeProtocolVersion { protocol_version } => {
                 self.change_protocol_version(*protocol_version)?;
             }
             UserChange::ChangeBuilds { builds } => self.change_builds(builds)?,
+            UserChange::ChangeApprovalOrigins { approval_origins, compliance_origins } => {
+                self.change_origins(approval_origins, compliance_origins)?;
+            }
             UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;
             }

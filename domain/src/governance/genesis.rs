@@ -52,6 +52,12 @@ pub struct GovernanceConfig {
     pub signers: Vec<Enrollment>,
     /// The outside witnesses that cosign checkpoints, and how long a cosignature stays valid.
     pub witnessing: Witnessing,
+    /// The web origins whose passkeys may vote. If empty, those of any origin may.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub approval_origins: BTreeSet<String>,
+    /// Further origins, whose passkeys compliance officers may use for compliance decisions only.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub compliance_origins: BTreeSet<String>,
     /// Who must approve governance changes.
     pub quorums: GovernanceQuorums,
     /// The initial policy, which must have version 1.
@@ -86,6 +92,9 @@ impl GovernanceConfig {
         }
         let governance = ActiveGovernance::from(self);
         governance.check_witnesses()?;
+        for user in &self.users {
+            governance.check_new_keys(user, &user.approval_keys)?;
+        }
         governance.check()
     }
 }
@@ -132,6 +141,8 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             suspensions: Suspensions::default(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             builds: BTreeMap::new(),
+            approval_origins: governance.approval_origins.clone(),
+            compliance_origins: governance.compliance_origins.clone(),
             quorums: governance.quorums.clone(),
             policy: governance.policy.clone(),
             destinations_since: since,

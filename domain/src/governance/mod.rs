@@ -10,6 +10,7 @@ mod change;
 mod enrollment_file;
 mod event;
 mod genesis;
+mod origins;
 mod protocol_version;
 mod quorums;
 mod rights;
@@ -24,6 +25,7 @@ pub use change::UserChange;
 pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
+pub use origins::SignaturePurpose;
 pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
@@ -43,7 +45,7 @@ use crate::{
     reasons,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -74,6 +76,12 @@ pub struct ActiveGovernance {
     /// The SHA-256 and name of each build that signers may run. If empty, any build is admitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub builds: BTreeMap<Digest, Label>,
+    /// The web origins whose passkeys may vote. If empty, those of any origin may.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub approval_origins: BTreeSet<String>,
+    /// Further origins, whose passkeys compliance officers may use for compliance decisions only.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub compliance_origins: BTreeSet<String>,
     /// Who must approve governance changes.
     pub quorums: GovernanceQuorums,
     /// The policy in force, which governs transfers.

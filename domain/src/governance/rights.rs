@@ -5,7 +5,7 @@
 //! approver counts toward. An *auto-approver* is software enrolled as an approver. An *observer* is
 //! a service account that attests the log's claims about a chain, using its own nodes.
 
-use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
+use super::{ActiveGovernance, Role, SignaturePurpose, User, UserChange, invalid, quorums};
 use crate::{
     Bytes, ErrorCode, Reason, Refusal, UserId,
     approval_key::ApprovalKey,
@@ -16,16 +16,16 @@ use crate::{
 use std::collections::BTreeSet;
 
 impl ActiveGovernance {
-    /// Returns the members of each group: approvers with at least one approval key. Suspended ones
-    /// remain members, so that a suspension changes no quorum.
+    /// Returns the members of each group: approvers with at least one usable approval key. Suspended
+    /// ones remain members, so that a suspension changes no quorum.
     pub fn groups(&self) -> Groups {
-        self.groups_of(User::can_approve)
+        self.groups_of(|user| self.is_able_approver(user))
     }
 
     /// Like [`Self::groups`], but without auto-approvers, which vote only on transfers and book
     /// transfers.
     pub fn groups_without_auto_approvers(&self) -> Groups {
-        self.groups_of(|user| user.can_approve() && !user.auto_approver)
+        self.groups_of(|user| self.is_able_approver(user) && !user.auto_approver)
     }
 
     /// Resolves a requirement list from [`GovernanceQuorums`](super::GovernanceQuorums) to the
@@ -49,13 +49,15 @@ impl ActiveGovernance {
     }
 
     pub(crate) fn can_approve(&self, user: UserId) -> bool {
-        self.users.get(&user).is_some_and(User::can_approve)
+        self.users.get(&user).is_some_and(|user| self.is_able_approver(user))
     }
 
     /// Whether a vote on `subject` that `user` signed with `key` still counts: they are still an
-    /// approver, the key is still theirs, and no suspension excludes them.
+    /// approver, the key is still theirs and may sign it, and no suspension excludes them.
     pub fn counts(&self, user: UserId, key: &Bytes, subject: &Subject) -> bool {
-        self.enrolled_with(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
+        let may_sign =
+            |user| self.signing_key(user, key, SignaturePurpose::for_subject(subject)).is_ok();
+        self.enrolled_with(user, Role::Approver).is_ok_and(may_sign)
             && self.check_may_act_on(user, subject).is_ok()
     }
 
@@ -94,20 +96,28 @@ impl ActiveGovernance {
         if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());
         }
-        // Compliance officers create their passkeys on the compliance server, so it may propose
-        // adding them. The `users` quorum must still approve.
-        if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
+        if self.relays_passkey(id, subject) {
             return Ok(());
         }
         self.check_role(id, subject.initiator_roles())
     }
 
-    fn adds_passkey_of_officer(&self, subject: &Subject) -> bool {
-        matches!(
-            subject,
-            Subject::Users(UserChange::AddKey { user, key: ApprovalKey::WebAuthn { .. } })
-                if self.enrolled_with(*user, Role::Compliance).is_ok()
-        )
+    /// Whether `subject` adds a passkey that its owner may have created at the service account `id`:
+    /// an approver's at a mirror, or a compliance officer's at the compliance server. The `users`
+    /// quorum must still approve.
+    fn relays_passkey(&self, id: UserId, subject: &Subject) -> bool {
+        let Subject::Users(UserChange::AddKey { user, key: ApprovalKey::WebAuthn { origin, .. } }) =
+            subject
+        else {
+            return false;
+        };
+        let owner_is = |role| self.enrolled_with(*user, role).is_ok();
+        if self.compliance_server(id).is_some() {
+            return owner_is(Role::Compliance) && !self.approval_origins.contains(origin);
+        }
+        self.check_role(id, &[Role::Relay]).is_ok()
+            && owner_is(Role::Approver)
+            && self.is_approval_origin(origin)
     }
 
     /// Checks that users, service accounts, quorums and the policy are consistent.
@@ -125,6 +135,7 @@ impl ActiveGovernance {
             service_account.check()?;
         }
         self.check_keys()?;
+        self.check_origins()?;
         self.check_quorums()?;
         let groups = self.groups();
         let required = self.policy.required();

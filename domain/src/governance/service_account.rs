@@ -22,8 +22,8 @@ pub struct ServiceAccount {
     pub id: UserId,
     /// The Ed25519 public key with which it signs requests.
     pub key: Bytes,
-    /// A non-empty subset of initiator, viewer, auditor, compliance and observer. An observer can't
-    /// also be an initiator.
+    /// A non-empty subset of initiator, viewer, auditor, compliance, observer and relay. An observer
+    /// can't also be an initiator, and a relay combines only with viewer and auditor.
     pub roles: BTreeSet<Role>,
     /// The API operations that it may call. If empty, all that its roles allow.
     pub scopes: BTreeSet<Label>,
@@ -84,17 +84,20 @@ impl ServiceAccount {
     /// Validates the roles, key, scopes and CIDR blocks.
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let id = self.id;
+        let can_act =
+            |role: &Role| matches!(role, Role::Initiator | Role::Compliance | Role::Observer);
         let is_allowed = |role: &Role| {
-            matches!(
-                role,
-                Role::Initiator | Role::Viewer | Role::Auditor | Role::Compliance | Role::Observer
-            )
+            can_act(role) || matches!(role, Role::Viewer | Role::Auditor | Role::Relay)
         };
         if self.roles.is_empty() || !self.roles.iter().all(is_allowed) {
             return invalid(reasons::service_account_roles_invalid(id));
         }
         if self.roles.contains(&Role::Observer) && self.roles.contains(&Role::Initiator) {
             return ErrorCode::RoleSeparation.refuse(reasons::observer_role_conflict(id));
+        }
+        // Otherwise one breach could both deceive approvers and request, screen or attest a theft.
+        if self.roles.contains(&Role::Relay) && self.roles.iter().any(can_act) {
+            return ErrorCode::RoleSeparation.refuse(reasons::relay_role_conflict(id));
         }
         if !approval_message::is_public_key(&self.key) {
             return invalid(reasons::service_account_key_invalid(id, &self.key.to_string()));

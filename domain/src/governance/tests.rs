@@ -64,6 +64,8 @@ fn initialized() -> Initialized {
             users: vec![approver(ANN, 1), approver(BEN, 2), user(ADA, Role::Administrator)],
             signers: Vec::new(),
             witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
+            approval_origins: [].into(),
+            compliance_origins: [].into(),
             quorums: GovernanceQuorums {
                 policy: two(),
                 users: two(),

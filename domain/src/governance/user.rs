@@ -40,11 +40,6 @@ impl User {
         self.approval_keys.iter().find(|key| key.public() == public)
     }
 
-    /// Whether the user is an approver and has an approval key.
-    pub(super) fn can_approve(&self) -> bool {
-        self.roles.contains(&Role::Approver) && !self.approval_keys.is_empty()
-    }
-
     /// Checks that the user's roles, groups and keys are valid and compatible (separation of
     /// duties).
     pub(super) fn check(&self) -> Result<(), Refusal> {
@@ -57,6 +52,9 @@ impl User {
         }
         if roles.contains(&Role::Observer) {
             return invalid(reasons::user_cannot_be_observer(*id));
+        }
+        if roles.contains(&Role::Relay) {
+            return invalid(reasons::user_cannot_be_relay(*id));
         }
         let is_excluded =
             |role: &Role| !matches!(role, Role::Administrator | Role::Viewer | Role::Auditor);
@@ -115,5 +113,8 @@ named_enum! {
         /// Compares the log with its own chain nodes and attests the facts that match. Only for
         /// service accounts.
         Observer = "observer",
+        /// A mirror at which approvers vote. It follows the log, and relays their votes and new
+        /// passkeys. Only for service accounts, and combines only with viewer and auditor.
+        Relay = "relay",
     }
 }

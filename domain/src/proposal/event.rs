@@ -4,10 +4,10 @@
 //! A proposal's *subject* is the action that it would authorize. The *approval message* is the text
 //! describing that subject, which approvers sign.
 
-use super::Subject;
+use super::{BookTransfer, Subject};
 use crate::{
-    Bytes, Command, Reason, Timestamp, UserId, approval_key::VoteEvidence, event::events,
-    policy::Quorums,
+    Bytes, Command, ErrorCode, Reason, Timestamp, UserId, approval_key::VoteEvidence,
+    event::events, policy::Quorums,
 };
 use std::collections::BTreeSet;
 
@@ -33,6 +33,19 @@ events! {
         pub delay_s: u64,
         /// The time from which votes are rejected.
         pub expires_at: Timestamp,
+    }
+
+    /// An order for a book transfer was refused, so its proposal was never opened. It has used up
+    /// its external ID, and can never be posted.
+    pub struct Blocked = "proposal.blocked" {
+        /// What was ordered.
+        pub order: BookTransfer,
+        /// The user who placed the order.
+        pub initiator: UserId,
+        /// The refusal's error code.
+        pub code: ErrorCode,
+        /// Why the order was refused, according to the server.
+        pub reason: Reason,
     }
 
     /// An approver cast a signed vote in favor.

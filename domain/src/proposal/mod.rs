@@ -55,6 +55,8 @@ pub enum ClosedProposal {
     Voided,
     /// A security officer vetoed it after it was approved.
     Vetoed,
+    /// It was never opened, because its book transfer was refused.
+    Blocked,
 }
 
 /// A proposal and its votes so far.
@@ -153,6 +155,7 @@ impl Proposal {
             Self::Closed(ClosedProposal::Fulfilled) => "fulfilled",
             Self::Closed(ClosedProposal::Voided) => "voided",
             Self::Closed(ClosedProposal::Vetoed) => "vetoed",
+            Self::Closed(ClosedProposal::Blocked) => "blocked",
         }
     }
 
@@ -348,6 +351,7 @@ impl Aggregate for Proposal {
         let name = self.name();
         *self = match (std::mem::take(self), event) {
             (Self::Unknown, E::Opened(opened)) => Self::Open(Box::new(Votes::none(opened.clone()))),
+            (Self::Unknown, E::Blocked(_)) => Self::Closed(ClosedProposal::Blocked),
             (Self::Open(mut votes), E::Approved(approved)) => {
                 votes.rejections.remove(&approved.approver);
                 votes.approvals.insert(approved.approver, approved.clone());

@@ -81,6 +81,8 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
         service_accounts: BTreeMap::new(),
         suspensions: crate::governance::Suspensions::default(),
         builds: BTreeMap::new(),
+        approval_origins: [].into(),
+        compliance_origins: [].into(),
         quorums: GovernanceQuorums {
             policy: Vec::new(),
             users: Vec::new(),

@@ -18,6 +18,19 @@ crate::define_reasons! {
               https://host:port, omitting the default port";
     passkey_origin_outside_relying_party(origin: &str, rp_id: &str) =
         "the passkey's origin {origin} is not within the domain of its relying party {rp_id}";
+    passkey_origin_not_listed(origin: &str) =
+        "the governance configuration doesn't let passkeys for {origin} sign this",
+        next "Create a passkey at one of its approval origins, or use another approval key";
+    approval_origin_malformed(origin: &str) =
+        "{origin} is not an origin at which passkeys work",
+        next "Use the form https://host or https://host:port, in lowercase, omitting the default \
+              port";
+    too_many_approval_origins(max: usize) =
+        "the governance configuration can list at most {max} approval and compliance origins";
+    compliance_origins_invalid() =
+        "compliance origins require at least one approval origin, and must differ from all of them";
+    approval_origins_unchanged() =
+        "exactly these approval origins are already in force";
 
     vote_key_not_enrolled(key: String, approver: UserId) =
         "approval key {key} is not enrolled for user {approver}",

@@ -64,6 +64,8 @@ crate::define_reasons! {
         next "Choose another ID";
     user_cannot_be_observer(user: UserId) =
         "user {user} can't have the observer role, which is only for service accounts";
+    user_cannot_be_relay(user: UserId) =
+        "user {user} can't have the relay role, which is only for service accounts";
     administrator_role_conflict(user: UserId) =
         "user {user} can combine the administrator role only with viewer and auditor, because \
          administrators must have no control over funds";
@@ -84,10 +86,14 @@ crate::define_reasons! {
         "the compliance server's signature is invalid";
     service_account_roles_invalid(service_account: UserId) =
         "service account {service_account} must have one or more of the roles initiator, viewer, \
-         auditor, compliance and observer, and no others";
+         auditor, compliance, observer and relay, and no others";
     observer_role_conflict(service_account: UserId) =
         "service account {service_account} can't be both an observer and an initiator",
         next "Enroll a separate service account for each role";
+    relay_role_conflict(service_account: UserId) =
+        "service account {service_account} can combine the relay role only with viewer and \
+         auditor, because it serves the pages on which approvers sign",
+        next "Run a separate mirror, with its own service account, for approvals";
     service_account_key_invalid(service_account: UserId, key: &str) =
         "the key {key} of service account {service_account} is not an Ed25519 public key";
     service_account_scope_invalid(service_account: UserId, scope: &Label) =

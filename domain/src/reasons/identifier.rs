@@ -8,6 +8,9 @@ crate::define_reasons! {
          detected",
         next "Use a new ID. Before resubmitting an order, search for its external ID, because it \
               may already have been executed";
+    order_date_too_old(days: u64) =
+        "the order date is more than {days} days ago",
+        next "Place a new order with today's date and a new external ID";
     id_in_future(date: Timestamp) =
         "the ID is dated {date}, which is in the future",
         next "Use a current UUIDv7, or today's date as the order date";
@@ -26,6 +29,8 @@ crate::define_reasons! {
         next "Check the status of that book transfer, and give a new order a new external ID";
     order_id_mismatch(expected: String) =
         "an order with this external ID and order date must have the ID {expected}";
+    blocked_order_malformed() =
+        "a blocked order must have an external ID, an account of its client, and no invoice or call";
     id_reserved_for_orders() =
         "UUIDv8 IDs are reserved for orders with an external ID",
         next "Use a UUIDv7";

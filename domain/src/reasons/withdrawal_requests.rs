@@ -1,12 +1,47 @@
 //! Reasons for refusing a request for a withdrawal or a contract call, other than the policy's
 //! rules.
 
-use crate::{AccountId, Address, Asset, ClientId, Network, Reason, TransferId, WalletId};
+use crate::{
+    AccountId, Address, Asset, ClientId, Network, Reason, TransferId, WalletId, reason::AssetAmount,
+};
 
 crate::define_reasons! {
     pending_transfer_limit_reached(client: ClientId, limit: usize) =
         "client {client} has reached the limit of {limit} transfers pending approval",
         next "Approve or cancel some of them first";
+    amount_differs_from_invoice(invoiced: AssetAmount, requested: AssetAmount) =
+        "the invoice is for {invoiced}, but the withdrawal is for {requested}",
+        next "Request exactly the invoiced amount";
+    amount_below_relay_minimum(amount: AssetAmount, minimum: AssetAmount) =
+        "the recipient would receive {amount}, which is below the network's dust limit",
+        next "Send at least {minimum} after fees";
+    call_target_not_deployed(address: &Address) =
+        "the node reports no contract at {address}",
+        next "Correct the address in the allowlist";
+    call_value_not_an_address(name: &str) = "the call's value {name} is not a valid address";
+    client_has_no_account_in_asset(asset: Asset) =
+        "the client has no account in {asset}",
+        next "Check `client_id` and `asset`";
+    client_has_several_accounts_in_asset(asset: Asset) =
+        "`client_id` is ambiguous, because the client has several accounts in {asset}",
+        next "Name the one that pays in `account_id`";
+    requested_call_would_fail(cause: Reason) =
+        "the contract call would fail: {cause}",
+        next "Check its arguments and amount";
+    requested_withdrawal_would_fail(cause: Reason) =
+        "the withdrawal would fail: {cause}",
+        next "Ask the recipient to accept it, or change the destination or amount";
+    requested_max_fee_too_low(cause: Reason) =
+        "{cause}",
+        next "Set a higher max fee if the policy allows it, or wait for lower fees";
+    requested_withdrawal_too_large(cause: Reason) =
+        "{cause}",
+        next "Split it into several smaller withdrawals";
+    requested_withdrawal_impossible(cause: Reason) =
+        "the wallet can't make this withdrawal now: {cause}";
+    call_values_invalid() =
+        "the call's values don't fit its function",
+        next "Preview the transaction to see why";
     max_fee_zero() =
         "the max fee is zero, but every network charges a fee",
         next "Set a higher max fee";

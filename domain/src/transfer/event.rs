@@ -6,8 +6,8 @@
 
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
-    AccountId, Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, Reason, SignerId,
-    Timestamp, TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events,
+    AccountId, Amount, Bytes, ClientId, Digest, ErrorCode, Intent, KeyId, ProposalId, Reason,
+    SignerId, Timestamp, TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events,
     policy::PolicyDecision, wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,26 @@ events! {
         /// The error code of the first check that failed.
         pub code: ErrorCode,
         /// The check that failed, with the values that it saw.
+        pub reason: Reason,
+    }
+
+    /// An order was refused before it became a request, for example for insufficient funds. It has
+    /// used up its external ID, and can never be paid.
+    pub struct Blocked = "transfer.blocked" {
+        /// What was ordered, without any invoice or call. `account` may be the client's derived
+        /// account, even if that was never opened. `max_fee` is zero if the order set none.
+        pub intent: Intent,
+        /// Whether the order was for a contract call.
+        pub is_call: bool,
+        /// A hash of the order, by which the API tells a repetition from a conflict.
+        pub fingerprint: Digest,
+        /// The user who placed the order.
+        pub initiator: UserId,
+        /// The client that was to pay.
+        pub client: ClientId,
+        /// The refusal's error code.
+        pub code: ErrorCode,
+        /// Why the order was refused, according to the server.
         pub reason: Reason,
     }
 

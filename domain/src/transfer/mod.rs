@@ -68,7 +68,7 @@ pub enum Transfer {
 /// How a transfer ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ClosedTransfer {
-    /// The policy or compliance screening refused it.
+    /// The policy or compliance screening refused it, or its order was blocked.
     Refused,
     /// Its quorum rejected it.
     Rejected,
@@ -248,6 +248,7 @@ impl Transfer {
                 let request = TransferRequest::from(formed);
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
+            (Self::Unknown, E::Blocked(_)) => Self::Closed(ClosedTransfer::Refused),
             (Self::Confirmed(payment), E::Reverted(reverted)) => {
                 Self::Broadcast(Box::new(payment.attempts_to_resume(reverted)))
             }

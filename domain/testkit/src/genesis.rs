@@ -176,6 +176,8 @@ pub fn governance() -> GovernanceConfig {
                 },
             ],
         },
+        approval_origins: [].into(),
+        compliance_origins: [].into(),
         quorums: quorums(2, "board"),
         policy: policy(),
     }

@@ -24,6 +24,7 @@ pub mod institution;
 mod invariants;
 pub mod ledger;
 pub mod names;
+pub mod passkeys;
 mod scenarios;
 pub mod subsidies;
 // Included by path, so that tests of the pure crates don't link the log's storage backends.

@@ -215,6 +215,10 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         UserChange::ChangeWitnesses(witnessing),
         crate::signer_builds::admit(&[Digest([1; 32])]),
         new_log_keys(),
+        strongroom_domain_testkit::passkeys::list_origins(
+            &["https://approve.example"],
+            &["https://compliance.example"],
+        ),
     ]
 }
 

@@ -160,6 +160,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
     let ledgers = vec![
+        crate::blocked_orders::both_blocked(),
         crate::client_creation::created(),
         crate::planned_wallets::abandoned(),
         crate::subsidies::subsidized(false),

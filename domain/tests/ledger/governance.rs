@@ -6,8 +6,7 @@
 //! Other test modules reuse the proposal helpers.
 
 use crate::{institution::*, ledger::*, names::*};
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
+use p256::ecdsa::{Signature, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, UserId,
@@ -20,6 +19,7 @@ use strongroom_domain::{
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
 };
+use strongroom_domain_testkit::passkeys::{ORIGIN, assertion, passkey, point, secret};
 use uuid::Uuid;
 
 /// A user who is not enrolled at genesis.
@@ -28,8 +28,6 @@ const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 const BOT: UserId = UserId(Uuid::from_u128(0xb0));
 /// How long an approved policy waits before it can be enacted, in [`ledger_with_policy_delay`].
 const DELAY_S: u64 = 600;
-/// The web origin for which passkeys are registered.
-const ORIGIN: &str = "https://custody.example";
 
 pub(crate) fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xa000 + n))
@@ -60,7 +58,7 @@ pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: UserChange) {
 }
 
 /// Asserts that proposing `change` is refused with `code`.
-fn refused(ledger: &TestLedger, change: UserChange, code: ErrorCode) {
+pub(crate) fn refused(ledger: &TestLedger, change: UserChange, code: ErrorCode) {
     let mut ledger = ledger.clone();
     let command = users(&ledger, 99, &change);
     ledger.refused(command, code);
@@ -75,49 +73,6 @@ fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
         approval_keys: Vec::new(),
         invitation: Some(Digest([8; 32])),
         auto_approver: false,
-    }
-}
-
-/// Returns the deterministic P-256 private key `n`.
-fn secret(n: u8) -> SigningKey {
-    SigningKey::from_slice(&Digest::sha256(&[n]).0).unwrap()
-}
-
-/// Returns the public key of [`secret`] `n`, as a compressed SEC 1 point.
-fn point(n: u8) -> Bytes {
-    Bytes(secret(n).verifying_key().to_encoded_point(true).as_bytes().to_vec())
-}
-
-/// Returns the passkey whose private key is [`secret`] `n`.
-fn passkey(n: u8) -> ApprovalKey {
-    ApprovalKey::WebAuthn {
-        key: point(n),
-        credential: Bytes(vec![n; 16]),
-        rp_id: "custody.example".to_owned(),
-        origin: ORIGIN.to_owned(),
-    }
-}
-
-fn sha256(bytes: &[u8]) -> [u8; 32] {
-    Digest::sha256(bytes).0
-}
-
-/// Builds the assertion that passkey `n` produces for `text` on a page at `origin`.
-fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
-    let challenge = URL_SAFE_NO_PAD.encode(sha256(text.as_bytes()));
-    let client_data = format!(
-        r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{origin}","crossOrigin":false}}"#
-    );
-    let mut authenticator_data = sha256(b"custody.example").to_vec();
-    // The flags (user present, user verified), then a signature counter of 1.
-    authenticator_data.extend([0b0000_0101, 0, 0, 0, 1]);
-    let mut signed = authenticator_data.clone();
-    signed.extend(sha256(client_data.as_bytes()));
-    let signature: Signature = secret(n).sign(&signed);
-    VoteEvidence::Assertion {
-        authenticator_data: Bytes(authenticator_data),
-        client_data: Bytes(client_data.into_bytes()),
-        signature: Bytes(signature.to_der().as_bytes().to_vec()),
     }
 }
 

@@ -17,6 +17,7 @@
 )]
 
 mod approval_messages;
+mod approval_origins;
 mod attempt;
 mod audit;
 mod auto_approvers;
@@ -24,6 +25,7 @@ mod backups;
 mod balance_deposits;
 mod balance_model;
 mod batches;
+mod blocked_orders;
 mod book_transfers;
 mod bulk_approval;
 mod calls;

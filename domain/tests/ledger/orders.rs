@@ -143,7 +143,7 @@ fn a_request_that_the_policy_refuses_uses_up_its_external_id() {
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::ExternalIdConflict);
 }
 
-/// A refused command writes no entry, so the order can be retried.
+/// A refused command writes no entry. Only blocking the order uses up its external ID.
 #[test]
 fn a_request_that_is_not_recorded_keeps_its_external_id() {
     let mut ledger = TestLedger::funded();

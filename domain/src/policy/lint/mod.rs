@@ -89,13 +89,8 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     })
 }
 
-/// Finds networks whose deposits rest on the server's word alone, and observer rules that skip
-/// small deposits or have no spare observer.
-///
-/// An observer independently attests the log's claims about a chain. `enrolled` is the number of
-/// observers in the governance configuration, if known.
-pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
-    let mut findings = Vec::new();
+/// Returns the networks with a public chain for which no rule of `policy` requires observers.
+pub fn unobserved_networks(policy: &Policy) -> impl Iterator<Item = Network> {
     // A value threshold leaves only small deposits unobserved, so the network still counts as
     // observed. Any other narrowing leaves out whole wallets or assets.
     let is_observed = |network: &Network| {
@@ -106,9 +101,19 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
         })
     };
     let public_networks = policy.confirmations.keys().filter(|network| network.has_public_chain());
-    for network in public_networks.filter(|network| !is_observed(network)) {
+    public_networks.filter(move |network| !is_observed(network)).copied()
+}
+
+/// Finds networks whose deposits rest on the server's word alone, and observer rules that skip
+/// small deposits or have no spare observer.
+///
+/// An observer independently attests the log's claims about a chain. `enrolled` is the number of
+/// observers in the governance configuration, if known.
+pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
+    let mut findings = Vec::new();
+    for network in unobserved_networks(policy) {
         let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
-        let reason = reasons::network_unobserved(*network);
+        let reason = reasons::network_unobserved(network);
         findings.push(LintFinding { rule, kind: FindingKind::Hole, reason });
     }
     for (rule, count) in policy.observer_rules() {

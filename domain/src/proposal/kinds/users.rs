@@ -1,5 +1,5 @@
 //! The `users` proposal: changes the governance configuration's users, service accounts, quorums,
-//! witnesses, admitted signer builds, log keys or protocol version.
+//! witnesses, admitted signer builds, approval origins, log keys or protocol version.
 //!
 //! Most of this file builds the approval messages, which show both the current and the proposed
 //! state.
@@ -7,7 +7,7 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, UserId,
-    approval_message::governance::{describe_key, describe_user, quorums, witnesses},
+    approval_message::governance::{describe_key, describe_user, origins, quorums, witnesses},
     governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
     policy::Label,
 };
@@ -81,6 +81,9 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(governance), witnesses(&next))
         }
         UserChange::ChangeBuilds { builds } => describe_builds(state, governance, builds),
+        UserChange::ChangeApprovalOrigins { approval_origins, compliance_origins } => {
+            describe_origins(governance, approval_origins, compliance_origins)
+        }
         UserChange::ChangeProtocolVersion { protocol_version } => {
             describe_protocol_version(governance.protocol_version, *protocol_version)
         }
@@ -95,6 +98,29 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
 
 fn before_and_after(title: &'static str, before: Message, after: Message) -> Message {
     Message::default().line(title).line("today:").and(before).line("from then on:").and(after)
+}
+
+/// Shows both lists, and warns about approvers who would be left without a usable key.
+fn describe_origins(
+    governance: &ActiveGovernance,
+    approval: &BTreeSet<String>,
+    compliance: &BTreeSet<String>,
+) -> Message {
+    let next = ActiveGovernance {
+        approval_origins: approval.clone(),
+        compliance_origins: compliance.clone(),
+        ..governance.clone()
+    };
+    let locked_out = governance
+        .users
+        .values()
+        .filter(|user| governance.is_able_approver(user) && !next.is_able_approver(user))
+        .map(|user| phrase!("WARNING: user {} will have no key to vote with.", user.id));
+    let before = origins(&governance.approval_origins, &governance.compliance_origins);
+    before_and_after("CHANGE WHERE PASSKEYS MAY SIGN", before, origins(approval, compliance))
+        .line("The host of each of these origins chooses what its passkeys sign.")
+        .line("Votes that other passkeys have signed will no longer count.")
+        .lines(locked_out)
 }
 
 fn describe_protocol_version(current: u32, next: u32) -> Message {

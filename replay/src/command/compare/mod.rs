@@ -153,7 +153,8 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     for (id, transfer) in transfers {
         rows.insert(format!("transfer {id}"), projected_state(transfer.name()).to_owned());
     }
-    for (id, proposal) in proposals {
+    // A blocked book transfer only takes the ID of a proposal.
+    for (id, proposal) in proposals.iter().filter(|(_, proposal)| proposal.name() != "blocked") {
         rows.insert(format!("proposal {id}"), projected_state(proposal.name()).to_owned());
     }
     for (id, deposit) in deposits {

@@ -85,6 +85,9 @@ impl Narrator<'_> {
     pub(super) fn proposal(self, event: &ProposalEvent) -> String {
         match event {
             ProposalEvent::Opened(opened) => self.opened(opened),
+            ProposalEvent::Blocked(blocked) => {
+                format!("The server refused the book transfer: {}.", self.reason(&blocked.reason))
+            }
             ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.user(vetoed.user)),
             ProposalEvent::Approved(vote) => {
                 self.vote("approved", vote.approver, &vote.key, vote.evidence_in(self.command))

@@ -122,6 +122,8 @@ impl TransferStory {
             self.intent = Some(requested.intent.clone());
         } else if let TransferEvent::InternalRequested(requested) = event {
             self.intent = Some(requested.intent.clone());
+        } else if let TransferEvent::Blocked(blocked) = event {
+            self.intent = Some(blocked.intent.clone());
         } else if let TransferEvent::BatchFormed(formed) = event {
             self.intent = Some(formed.intent.clone());
         } else if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
@@ -210,6 +212,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::InternalRequested(_)
         | TransferEvent::BatchFormed(_)
         | TransferEvent::Refused(_)
+        | TransferEvent::Blocked(_)
         | TransferEvent::SigningDeferred(_)
         | TransferEvent::Cleared(_) => ChapterTitle::Request,
         TransferEvent::Approved(_) => ChapterTitle::Approval,

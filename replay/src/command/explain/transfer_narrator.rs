@@ -45,6 +45,12 @@ impl TransferNarrator<'_> {
                     self.narrator.reason(&refused.reason)
                 )
             }
+            TransferEvent::Blocked(blocked) => format!(
+                "The server refused an order of {}, which can never be paid: code {}: {}.",
+                self.narrator.user(blocked.initiator),
+                blocked.code,
+                self.narrator.reason(&blocked.reason)
+            ),
             TransferEvent::Cleared(_) => {
                 "Every check of compliance was clear, so users were asked to approve it.".into()
             }

@@ -1,6 +1,6 @@
 //! Projection columns: their types, and how they are stored in SQLite.
 
-use crate::{ColumnError, Projection};
+use crate::{ColumnError, Projection, projection::stored_number};
 use rusqlite::types::Value as Cell;
 use serde_json::Value;
 use strongroom_domain::ClientId;
@@ -66,7 +66,8 @@ pub enum Kind {
     Amount,
     /// An RFC 3339 timestamp in UTC.
     Time,
-    /// An integer that fits in an `i64`.
+    /// An integer that fits in an `i64`. A larger one, such as a block height that a compromised
+    /// server invented, is stored as `i64::MAX`, so that it can't stop the projections.
     Integer,
     /// A boolean, stored as 0 or 1.
     Boolean,
@@ -314,7 +315,9 @@ impl Column {
         let cell = match self.kind {
             Kind::Id | Kind::Text | Kind::Amount | Kind::Time => value.as_str().map(text),
             Kind::OneOf(values) => value.as_str().filter(|text| values.contains(text)).map(text),
-            Kind::Integer => value.as_i64().map(Cell::Integer),
+            Kind::Integer => {
+                value.as_i64().or_else(|| value.as_u64().map(stored_number)).map(Cell::Integer)
+            }
             Kind::Boolean => value.as_bool().map(|is_true| Cell::Integer(is_true.into())),
             Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) | Kind::Objects(_) => {
                 // The server and the audit tool must store identical strings. Without this, key

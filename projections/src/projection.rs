@@ -252,6 +252,23 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
+    /// Inserts a row, or overwrites the one with this key. For IDs that a compromised server can use
+    /// again once the state has pruned them.
+    ///
+    /// The row keeps its creation time, because date ranges rely on rows being in that order.
+    pub(crate) fn replace(&self, key: &[&dyn Display], row: Value) -> Result<(), ApplyError> {
+        if self.find(key)?.is_none() {
+            return self.insert(row);
+        }
+        let overwritten = self.projection.columns.iter().filter(|column| {
+            column.is_stored()
+                && !column.has_days()
+                && ![UPDATED_AT.name, LOG_POSITION.name].contains(&column.name)
+        });
+        let cell = |column: &Column| (column.name, row.get(column.name).cloned());
+        self.update(key, overwritten.map(cell).collect())
+    }
+
     /// Updates the given columns of a row, which must exist.
     pub fn update(&self, key: &[&dyn Display], changes: Value) -> Result<(), ApplyError> {
         let mut cells = self.projection.cells(changes)?;
@@ -436,7 +453,7 @@ fn describe_key(key: &[&dyn Display]) -> String {
     key.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
-/// Converts a position or row number to an SQLite integer. Positions end at 2^53 - 1, far below
+/// Converts a number to an SQLite integer, saturating. Positions end at 2^53 - 1, far below
 /// SQLite's limit.
 pub(crate) fn stored_number(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)

@@ -98,11 +98,24 @@ impl Projections {
     ///
     /// [`OpenError::NotOurs`] if the file is a database of another application.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, OpenError> {
-        let path = path.as_ref();
+        Self::open_with(path.as_ref(), None)
+    }
+
+    /// Like [`Self::open`], with page caches of about `cache_kib` in total. The operating system
+    /// caches the file too, so small ones cost CPU time rather than disk reads.
+    pub fn open_with_cache(path: impl AsRef<Path>, cache_kib: u32) -> Result<Self, OpenError> {
+        Self::open_with(path.as_ref(), Some(cache_kib))
+    }
+
+    fn open_with(path: &Path, cache_kib: Option<u32>) -> Result<Self, OpenError> {
         let writer = schema::writer(path)?;
+        // Each commit empties the readers' caches, so the writer gets most of the memory.
+        if let Some(total) = cache_kib {
+            schema::limit_cache(&writer, total.saturating_sub(total / 4))?;
+        }
         let head = apply::head(&writer)?;
         Ok(Self {
-            readers: Arc::new(Pool::open(path, READER_COUNT)?),
+            readers: Arc::new(Pool::open(path, READER_COUNT, cache_kib.map(|total| total / 16))?),
             writer: Arc::new(Mutex::new(Some(writer))),
             applied: ProjectionStage::new(head),
             committed: ProjectionStage::new(head),

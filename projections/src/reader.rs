@@ -45,9 +45,20 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn open(path: &Path, size: usize) -> Result<Self, OpenError> {
-        let open = |_| ReadOnly::open(path).map(Mutex::new);
-        let connections = (0..size.max(1)).map(open).collect::<Result<_, _>>()?;
+    /// Opens `size` connections. `cache_kib` replaces the default size of each one's page cache.
+    pub(crate) fn open(
+        path: &Path,
+        size: usize,
+        cache_kib: Option<u32>,
+    ) -> Result<Self, OpenError> {
+        let open = |_| {
+            let reader = ReadOnly::open(path)?;
+            if let Some(cache_kib) = cache_kib {
+                schema::limit_cache(&reader.0, cache_kib)?;
+            }
+            Ok(Mutex::new(reader))
+        };
+        let connections = (0..size.max(1)).map(open).collect::<Result<_, OpenError>>()?;
         Ok(Self { connections, next_wait: AtomicUsize::new(0) })
     }
 

@@ -4,8 +4,10 @@ use crate::{
     Column, Kind,
     error::{QueryError, RowMisfit},
 };
+use alloy_primitives::U256;
 use serde::{Deserialize as _, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
+use std::{fmt::Display, str::FromStr};
 use strongroom_domain::{Amount, Reason};
 
 static NULL: Value = Value::Null;
@@ -72,13 +74,36 @@ impl Row {
         path: &[&str],
         change: impl FnOnce(Amount) -> Option<Amount>,
     ) -> Result<(), RowMisfit> {
+        self.change_number(path, change)
+    }
+
+    /// Like [`Self::change_amount`], for a total over many postings or accounts. The same funds can
+    /// be posted and reversed any number of times, so only 256 bits are sure to hold it.
+    pub(crate) fn change_total(
+        &mut self,
+        path: &[&str],
+        change: impl FnOnce(U256) -> Option<U256>,
+    ) -> Result<(), RowMisfit> {
+        self.change_number(path, change)
+    }
+
+    /// Adds an amount to the total at `path`. See [`Self::change_total`].
+    pub(crate) fn add_to_total(&mut self, path: &[&str], amount: Amount) -> Result<(), RowMisfit> {
+        self.change_total(path, |total| total.checked_add(U256::from(amount.units())))
+    }
+
+    fn change_number<T: FromStr + Display>(
+        &mut self,
+        path: &[&str],
+        change: impl FnOnce(T) -> Option<T>,
+    ) -> Result<(), RowMisfit> {
         let (column, fields) = path.split_first().ok_or(RowMisfit)?;
         let mut cell = self.0.get_mut(*column).ok_or(RowMisfit)?;
         for field in fields {
             cell = cell.get_mut(*field).ok_or(RowMisfit)?;
         }
-        let amount: Amount = cell.as_str().ok_or(RowMisfit)?.parse().map_err(|_| RowMisfit)?;
-        *cell = change(amount).ok_or(RowMisfit)?.to_string().into();
+        let number: T = cell.as_str().ok_or(RowMisfit)?.parse().map_err(|_| RowMisfit)?;
+        *cell = change(number).ok_or(RowMisfit)?.to_string().into();
         Ok(())
     }
 }

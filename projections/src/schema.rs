@@ -13,7 +13,7 @@ const APPLICATION_ID: i32 = 0x5352_726d;
 const STATEMENT_CACHE_SIZE: usize = 256;
 /// The write connection's page cache, in KiB. If a transaction's changes don't fit, SQLite writes
 /// some pages several times.
-const WRITER_CACHE_KIB: i32 = 32 * 1024;
+const WRITER_CACHE_KIB: u32 = 32 * 1024;
 
 const HEAD: &str = "
 CREATE TABLE head (
@@ -64,6 +64,12 @@ pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
     }
 }
 
+/// Sets the size of a connection's page cache.
+pub(crate) fn limit_cache(db: &Connection, kib: u32) -> Result<(), OpenError> {
+    // A negative size is in KiB.
+    Ok(db.pragma_update(None, "cache_size", i64::from(kib).saturating_neg())?)
+}
+
 fn connect(path: &Path) -> Result<Connection, OpenError> {
     let mut db =
         Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
@@ -76,8 +82,7 @@ fn connect(path: &Path) -> Result<Connection, OpenError> {
     db.pragma_update(None, "journal_mode", "WAL")?;
     // A power failure can lose whole batches, which are then simply applied again.
     db.pragma_update(None, "synchronous", "NORMAL")?;
-    // A negative size is in KiB.
-    db.pragma_update(None, "cache_size", -WRITER_CACHE_KIB)?;
+    limit_cache(&db, WRITER_CACHE_KIB)?;
     // A statement with triggers first copies each page that it changes. For a transfer, these
     // copies would otherwise spill to a file.
     db.pragma_update(None, "temp_store", "MEMORY")?;

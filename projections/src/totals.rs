@@ -2,6 +2,7 @@
 //! balance, in which total debits must equal total credits.
 
 use crate::{BALANCES, View, error::QueryError};
+use alloy_primitives::U256;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use strongroom_domain::{Amount, Asset, wallet::Tier};
@@ -21,7 +22,11 @@ const COUNTS: [(&str, &str); 9] = [
 ];
 
 /// The total debits and credits of one or more ledger accounts.
+///
+/// If a stored total exceeds an [`Amount`], the smaller side is subtracted from both, which keeps
+/// the balance exact. Only a balance that itself exceeds an [`Amount`] is capped.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Deserialize)]
+#[serde(try_from = "StoredSides")]
 pub struct Sides {
     /// The sum of all debits, in base units.
     pub debits: Amount,
@@ -29,7 +34,28 @@ pub struct Sides {
     pub credits: Amount,
 }
 
+#[derive(Deserialize)]
+struct StoredSides {
+    debits: String,
+    credits: String,
+}
+
+impl TryFrom<StoredSides> for Sides {
+    type Error = QueryError;
+
+    fn try_from(stored: StoredSides) -> Result<Self, QueryError> {
+        Ok(Self::from_totals(parse(&stored.debits)?, parse(&stored.credits)?))
+    }
+}
+
 impl Sides {
+    fn from_totals(debits: U256, credits: U256) -> Self {
+        let fits = debits.max(credits) <= U256::from(u128::MAX);
+        let offset = if fits { U256::ZERO } else { debits.min(credits) };
+        let amount = |total: U256| Amount::new(total.saturating_sub(offset).saturating_to());
+        Self { debits: amount(debits), credits: amount(credits) }
+    }
+
     /// Adds debits to debits and credits to credits. Returns `None` on overflow.
     pub fn checked_add(self, other: Self) -> Option<Self> {
         let debits = self.debits.checked_add(other.debits)?;
@@ -125,8 +151,9 @@ impl View<'_> {
 
 fn add_booked(sum: &mut Sides, booked: &str) -> Result<(), QueryError> {
     let corrupt = |reason: String| QueryError::Corrupt(format!("`{booked}`: {reason}"));
-    let sides = serde_json::from_str(booked).map_err(|error| corrupt(error.to_string()))?;
-    *sum = sum.checked_add(sides).ok_or_else(|| corrupt("the sum is out of range".to_owned()))?;
+    let sides: Sides = serde_json::from_str(booked).map_err(|error| corrupt(error.to_string()))?;
+    let add = |a: Amount, b: Amount| U256::from(a.units()).saturating_add(U256::from(b.units()));
+    *sum = Sides::from_totals(add(sum.debits, sides.debits), add(sum.credits, sides.credits));
     Ok(())
 }
 

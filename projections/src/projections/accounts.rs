@@ -188,7 +188,7 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), ApplyError> {
                 }
             };
             change_account(rows, *id, |row| {
-                row.change_amount(&[booked, side], add_amount)?;
+                row.add_to_total(&[booked, side], *amount)?;
                 if side == grows_by {
                     row.change_amount(&[balance], add_amount)
                 } else {

@@ -70,7 +70,7 @@ fn book(row: &mut Row, entry: &JournalEntry, owner: &'static str) -> Result<(), 
             // credits only if it does.
             LedgerAccount::Clearing => continue,
         };
-        row.change_amount(&[column, side], |sum| sum.checked_add(*amount))?;
+        row.add_to_total(&[column, side], *amount)?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 
 use super::wallets::journal_entries;
 use crate::{ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use alloy_primitives::U256;
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset,
@@ -68,15 +69,14 @@ fn next_day(day: &str, asset: Asset, before: Option<&Row>) -> Value {
     })
 }
 
-/// Posts a journal entry to a day's row. Fails if an amount would overflow 128 bits.
+/// Posts a journal entry to a day's row.
 fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
     let JournalEntry { debit, credit, amount, purpose } = entry;
-    let add_amount = |sum: Amount| sum.checked_add(*amount);
     for (account, side, is_debit) in [(debit, "received", true), (credit, "sent", false)] {
         let LedgerAccount::Custody(_) = account else { continue };
         change_balance(row, *amount, is_debit)?;
         if *purpose != Purpose::InternalTransfer {
-            row.change_amount(&[side], add_amount)?;
+            row.add_to_total(&[side], *amount)?;
         }
     }
     Ok(())
@@ -86,11 +86,11 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
 /// added to `held`. An outflow first reduces `held`, and the remainder becomes a shortfall.
 fn change_balance(row: &mut Row, amount: Amount, comes_in: bool) -> Result<(), RowMisfit> {
     let (increased, reduced) = if comes_in { ("held", "shortfall") } else { ("shortfall", "held") };
-    let mut rest = amount;
-    row.change_amount(&[reduced], |sum| {
+    let mut rest = U256::from(amount.units());
+    row.change_total(&[reduced], |sum| {
         let part = sum.min(rest);
         rest = rest.checked_sub(part)?;
         sum.checked_sub(part)
     })?;
-    row.change_amount(&[increased], |sum| sum.checked_add(rest))
+    row.change_total(&[increased], |sum| sum.checked_add(rest))
 }

@@ -2,6 +2,7 @@
 
 use super::{
     accounts::account_owner,
+    attestations::{ATTESTATIONS, ATTESTED_BY, attest, attested_facts, unattested},
     prices::{CURRENCY, VALUE, valuation, value_columns},
 };
 use crate::{
@@ -12,6 +13,7 @@ use crate::{
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
+    attestation::AttestedFact,
     deposit::{DepositEvent as E, DepositSeen, SeenAgain},
 };
 
@@ -77,6 +79,8 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::integer("block_height", "The number of the block that contains the payment."),
         Column::hash("block_hash", "The hash of the block that contains the payment."),
+        ATTESTATIONS,
+        ATTESTED_BY,
         Column::integer(
             "confirmations",
             "How many blocks had confirmed the payment when it reached the required depth.",
@@ -100,6 +104,11 @@ pub static DEPOSITS: Projection = Projection {
 };
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    for (fact, observer) in attested_facts(logged.event) {
+        if let AttestedFact::Deposit(id) = fact {
+            attest(rows, &id, observer)?;
+        }
+    }
     let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -113,7 +122,8 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "locator": seen.locator,
             });
             let columns = joined(joined(columns, location(seen)), payment(rows, logged, seen)?);
-            return rows.insert(in_state("confirming", columns));
+            // A pruned deposit can be reported again in a later block, where no observer finds it.
+            return rows.replace(&[&id], in_state("confirming", joined(columns, unattested())));
         }
         E::QueuedForScreening(queued) => {
             in_state("pending_screening", json!({ "confirmations": queued.confirmations }))
@@ -122,7 +132,9 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             in_state("credited", json!({ "confirmations": credited.confirmations }))
         }
         E::Held(held) => in_state(held.ending.name(), json!({ "account": held.account })),
-        E::Reverted(_) => in_state("reverted", json!({ "confirmations": null })),
+        E::Reverted(_) => {
+            in_state("reverted", joined(json!({ "confirmations": null }), unattested()))
+        }
         E::SeenAgain(SeenAgain { seen }) => in_state("confirming", payment(rows, logged, seen)?),
     };
     rows.update(&[&id], changes)

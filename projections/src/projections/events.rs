@@ -3,14 +3,17 @@
 //! An event stores no copy of its object, only the values that the entry overwrote. A reader
 //! restores the object as of an event by undoing the later ones. Consumers follow the head, where
 //! there is little to undo, and a withdrawal's dozen events take a fraction of the space that
-//! snapshots would.
+//! snapshots would. Only every [`SNAPSHOT_INTERVAL`]th event of an object stores all of its fields,
+//! which bounds the work however often the object changes.
 
 use rusqlite::types::Value as Cell;
 use serde_json::{Map, Value, json};
 
 use crate::{
     ApplyError, Column, Filter, Kind, ObjectType, Owner, Page, Projection, QueryError, Row, Rows,
-    View, projection::stored_number,
+    View,
+    objects::{LOG_POSITION, UPDATED_AT},
+    projection::stored_number,
 };
 
 /// The types of the API events that are derived from the log.
@@ -23,6 +26,9 @@ pub const EVENT_TYPES: &[&str] = &[
     "approval.updated",
     "posting.created",
 ];
+
+/// Any this many consecutive events of an object include one that stores all of its fields.
+const SNAPSHOT_INTERVAL: u64 = 32;
 
 /// Changes to API objects, in log order. Read it with [`View::event_page`].
 pub static EVENTS: Projection = Projection {
@@ -37,10 +43,12 @@ pub static EVENTS: Projection = Projection {
         Column::one_of("type", EVENT_TYPES, "The event's type.").filterable(),
         Column::id("object_id", "The ID of the object that changed.").filterable(),
         Column::id("client", "The client whose object it is.").filterable().optional(),
+        Column::integer("version", "The event's number among those of its object, starting at 1."),
         Column::json(
             "previous",
             r#"{"state":"confirming"}"#,
-            "The earlier values of the columns that changed. Null if the entry created the object.",
+            "The earlier values of at least the columns that changed. Null if the entry created the \
+             object.",
         )
         .optional(),
     ],
@@ -54,7 +62,7 @@ pub(crate) fn record_change(
     rows: &Rows<'_>,
     object: &ObjectType,
     written: &Row,
-    previous: Option<Map<String, Value>>,
+    mut previous: Option<Map<String, Value>>,
     is_repeated: bool,
 ) -> Result<(), ApplyError> {
     let Some(event_type) = object.event_type else { return Ok(()) };
@@ -73,12 +81,28 @@ pub(crate) fn record_change(
             Ok(())
         });
     }
+    let mut version = 1_u64;
+    if let Some(previous) = &mut previous {
+        let last = events.get(&[written.get(LOG_POSITION.name), &id, &event_type])?;
+        version = last.get("version").as_u64().unwrap_or_default().saturating_add(1);
+        if version.is_multiple_of(SNAPSHOT_INTERVAL) {
+            *previous = snapshot(object, rows.get(&[&id])?);
+        }
+    }
     // Callers that are limited to some clients get only the events of objects that they may read.
     let client = object.projection.owner.map(|_| written.get("client"));
     events.insert(json!({
         "event": entry.derive_id(event_type, id), "time": entry.time, "type": event_type,
-        "object_id": id, "client": client, "previous": previous,
+        "object_id": id, "client": client, "version": version, "previous": previous,
     }))
+}
+
+/// Returns the columns of an object's fields, except the two that a reader takes from the event.
+fn snapshot(object: &ObjectType, Row(mut columns): Row) -> Map<String, Value> {
+    columns.retain(|name, _| {
+        object.field_name(name).is_some() && name != UPDATED_AT.name && name != LOG_POSITION.name
+    });
+    columns
 }
 
 /// An event with its object.
@@ -139,15 +163,17 @@ impl View<'_> {
         let id = event.text("object_id");
         let current = self.find(object.projection, &Filter::equals(object.id_column(), id))?;
         let mut after = current.ok_or_else(corrupt)?;
+        // The next events either reach the current row or include a snapshot, which overwrites it.
         // A book transfer and its approval have the same ID.
         let condition = " INDEXED BY events_by_object_id
-            WHERE object_id = ? AND row > ? AND type = ? ORDER BY row DESC";
+            WHERE object_id = ? AND row > ? AND type = ? ORDER BY row LIMIT ?";
         let values = vec![
             Cell::Text(id.to_owned()),
             Cell::Integer(stored_number(number)),
             Cell::Text(event.text("type").to_owned()),
+            Cell::Integer(stored_number(SNAPSHOT_INTERVAL)),
         ];
-        for (_, later) in self.select(&EVENTS, condition, values)? {
+        for (_, later) in self.select(&EVENTS, condition, values)?.into_iter().rev() {
             undo(object, &mut after, &later);
         }
         after.set("updated_at", event.get("time").clone());

@@ -1,6 +1,7 @@
 //! All projections. `docs/internals/add-a-projection.md` explains how to add one.
 
 mod accounts;
+mod attestations;
 mod balances;
 mod book_transfers;
 mod clients;
@@ -22,6 +23,7 @@ mod policies;
 mod postings;
 mod prices;
 mod proposals;
+mod repeated_orders;
 mod reserves;
 mod screenings;
 mod signers;
@@ -51,6 +53,7 @@ pub use policies::POLICIES;
 pub use postings::{POSTINGS, StatementPage, StatementScope};
 pub use prices::PRICES;
 pub use proposals::{PROPOSALS, VOTES};
+pub use repeated_orders::REPEATED_ORDERS;
 pub use reserves::{RESERVE_REMARKS, RESERVES};
 pub use screenings::SCREENINGS;
 pub use signers::SIGNERS;
@@ -63,7 +66,7 @@ use crate::Projection;
 ///
 /// Increment it whenever you add a projection or change its stored columns or `apply` function, so
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
-pub const FORMAT: i32 = 31;
+pub const FORMAT: i32 = 33;
 
 /// Every projection, in the order in which events are applied. The server,
 /// `strongroom-replay rebuild` and `strongroom-replay compare` all use this list.
@@ -84,6 +87,8 @@ pub static PROJECTIONS: &[&Projection] = &[
     &DEPOSITS,
     // Must precede `TRANSFERS`, from which it reads what was paid before the event.
     &DESTINATIONS,
+    // Must precede `TRANSFERS` and `BOOK_TRANSFERS`, in which it looks for an earlier order.
+    &REPEATED_ORDERS,
     &TRANSFERS,
     &ATTEMPTS,
     &REFUSALS,

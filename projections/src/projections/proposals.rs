@@ -174,13 +174,16 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
                 "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
                 "state": "pending", "vote_count": 0, "changed_at": logged.time,
             });
-            rows.insert(joined(row, subject_columns(rows, &opened.subject)?))
+            // A transfer's proposal opens after screening, when its ID may be that of a pruned one.
+            rows.replace(&[&id], joined(row, subject_columns(rows, &opened.subject)?))
         }
         E::Approved(_) | E::RejectionRecorded(_) => rows.change(&[&id], |row| {
             let count = row.get("vote_count").as_u64().ok_or(RowMisfit)?;
             row.set("vote_count", count.saturating_add(1));
             Ok(())
         }),
+        // No approval was ever requested.
+        E::Blocked(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
         E::Vetoed(vetoed) => {
             close("vetoed", json!(reasons::vetoed_by_security_officer(vetoed.user)))

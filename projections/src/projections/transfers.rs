@@ -1,22 +1,26 @@
 //! Transfers, their attempts, and signers' responses to them. Columns use the API's names:
 //! `transaction` is a transfer's ID, and `txid` identifies one of its on-chain transactions.
 
-use super::prices::{CURRENCY, VALUE, valuation, value_columns};
+use super::{
+    attestations::{ATTESTATIONS, ATTESTED_BY, attest, attested_facts, unattested},
+    prices::{CURRENCY, VALUE, valuation, value_columns},
+};
 use crate::{
-    ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Row, Rows, WALLETS,
     objects::{LOG_POSITION, UPDATED_AT},
     projection::joined,
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, Txid,
+    attestation::AttestedFact,
     deposit::BlockRef,
     policy::Valuation,
     proposal::{CancelOnChain, Opened, ProposalEvent, ProposedTransfer, RaiseMaxFee, Subject},
     reasons,
     transfer::{
-        AttemptAuthorized, BatchFormed, CanceledOnChain, Confirmed, InternalRequested, Requested,
-        ReturnAuthorized, ReturnPurpose, TransferEvent as E, TransferRequest,
+        AttemptAuthorized, BatchFormed, Blocked, CanceledOnChain, Confirmed, InternalRequested,
+        Requested, ReturnAuthorized, ReturnPurpose, TransferEvent as E, TransferRequest,
     },
 };
 
@@ -27,7 +31,7 @@ pub static TRANSFERS: Projection = Projection {
     description: "Transfers: payments out of custody, and moves between our wallets' addresses, in the \
                   order in which they were requested.",
     key: &["transaction"],
-    owner: Some(Owner::Account),
+    owner: Some(Owner::Client),
     columns: &[
         Column::id("transaction", "The transaction's ID.").found_by(Lookup::ShortId),
         Column::one_of(
@@ -144,7 +148,7 @@ pub static TRANSFERS: Projection = Projection {
             "`pending_screening`: awaits compliance. `pending_approval`: awaits its quorum. \
              `approved`: awaits its time lock, funds or release. `signing`, `signed`, `broadcast`: \
              in flight. `confirmed`: paid, and final once `finalized_at` is set. `blocked`: unpaid, \
-             forbidden by the policy or compliance. `rejected`: unpaid, rejected by approvers. \
+             refused by a rule, the policy or compliance. `rejected`: unpaid, rejected by approvers. \
              `canceled`: unpaid, canceled by its initiator. `stopped`: unpaid, stopped by a security \
              officer. `expired`: unpaid, because its approval request expired. `failed`: unpaid, \
              because it couldn't be built or failed on chain. `canceled_on_chain`: unpaid, replaced \
@@ -168,6 +172,8 @@ pub static TRANSFERS: Projection = Projection {
             .optional(),
         Column::hash("block_hash", "The hash of the block that contains the transaction.")
         .optional(),
+        ATTESTATIONS,
+        ATTESTED_BY,
         Column::amount("paid", "What the destination received, in base units.").optional(),
         Column::amount("fee", "The network fee, in base units of the native asset. In a batch, this transaction's share.").optional(),
         Column::id(
@@ -278,12 +284,26 @@ pub static PARTIAL_SIGNATURES: Projection = Projection {
     apply: apply_partial_signature,
 };
 
+/// Counts the observers that attest payments in this event.
+fn count_attestations(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    for (fact, observer) in attested_facts(logged.event) {
+        if let AttestedFact::Paid(id) = fact {
+            // Observers attest a batch's transaction once, for all of its members.
+            let decision = Row::from_json(rows.get(&[&id])?.get("decision"));
+            attest(rows, &id, observer)?;
+            decision.texts("members").iter().try_for_each(|id| attest(rows, id, observer))?;
+        }
+    }
+    Ok(())
+}
+
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if let (Stream::Proposal(proposal), Event::Proposal(ProposalEvent::Opened(opened))) =
         (logged.stream, logged.event)
     {
         return link_proposal(rows, proposal, opened);
     }
+    count_attestations(rows, logged)?;
     let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -293,6 +313,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     };
     match event {
         E::Requested(requested) => insert_payment(rows, logged, requested),
+        E::Blocked(blocked) => insert_blocked(rows, logged, blocked),
         // An internal transfer needs no approval of its own, because a quorum has already approved
         // limits for all of them.
         E::InternalRequested(requested) => {
@@ -406,6 +427,21 @@ fn insert_payment(
     rows.insert(joined(common_columns(logged, intent, decision.priced.as_ref()), own_columns))
 }
 
+/// Inserts an order that was refused before the policy was evaluated.
+fn insert_blocked(
+    rows: &Rows<'_>,
+    logged: &LoggedEvent<'_>,
+    blocked: &Blocked,
+) -> Result<(), ApplyError> {
+    let Blocked { intent, is_call, initiator, client, code, reason, .. } = blocked;
+    let own_columns = json!({
+        "type": if *is_call { "contract_call" } else { "withdrawal" }, "client": client,
+        "initiator": initiator, "decision": {}, "delay_s": 0, "state": "blocked", "code": code,
+        "reason": reason,
+    });
+    rows.insert(joined(common_columns(logged, intent, None), own_columns))
+}
+
 /// Inserts a batch. It gets no fiat value, which would count its members' values twice.
 fn insert_batch(
     rows: &Rows<'_>,
@@ -436,7 +472,7 @@ fn common_columns(logged: &LoggedEvent<'_>, intent: &Intent, priced: Option<&Val
         "priority": intent.priority, "auto_sign": true,
         "max_fee": intent.max_fee, "changed_at": logged.time, "call": call,
     });
-    joined(columns, value_columns(priced))
+    joined(joined(columns, unattested()), value_columns(priced))
 }
 
 /// Returns the columns that describe the attempt that was included in a block.
@@ -455,7 +491,8 @@ fn in_block(
 
 /// Returns the update that clears those columns after a reorg.
 fn not_in_block() -> Value {
-    json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null })
+    let columns = json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null });
+    joined(columns, unattested())
 }
 
 fn apply_attempt(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {

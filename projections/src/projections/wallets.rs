@@ -265,9 +265,7 @@ fn book_fees(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), ApplyError
     for JournalEntry { debit, credit, amount, purpose: _ } in entries {
         for (account, side) in [(debit, "debits"), (credit, "credits")] {
             let LedgerAccount::Fees(wallet) = account else { continue };
-            rows.change(&[wallet], |row| {
-                row.change_amount(&["fees", side], |sum| sum.checked_add(*amount))
-            })?;
+            rows.change(&[wallet], |row| row.add_to_total(&["fees", side], *amount))?;
         }
     }
     Ok(())
@@ -282,9 +280,7 @@ fn book_custody(rows: &Rows<'_>, asset: Asset, entries: &[JournalEntry]) -> Resu
                 let custody = json!({ "debits": "0", "credits": "0" });
                 rows.insert(json!({ "wallet": wallet, "asset": asset, "custody": custody }))?;
             }
-            rows.change(&[wallet, &asset], |row| {
-                row.change_amount(&["custody", side], |sum| sum.checked_add(*amount))
-            })?;
+            rows.change(&[wallet, &asset], |row| row.add_to_total(&["custody", side], *amount))?;
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 use strongroom_domain::Tokens;
+use strongroom_domain_testkit::TestLedger;
 use strongroom_projections::{
     ACCOUNTS, OBJECT_TYPES, ObjectEvent, POSTING, Page, Projections, QueryError, StatementScope,
     View,
@@ -70,6 +71,26 @@ fn check_books(view: &View<'_>, events: &[ObjectEvent]) -> Result<(), QueryError
     })
 }
 
+/// Applies a log entry by entry, and then checks the events of each.
+pub(crate) async fn checked_read_model(ledger: &TestLedger) -> (Projections, tempfile::TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let log: Arc<dyn ReadLog> = memory_log(ledger).await;
+    let projections = Projections::open(directory.path().join("read.db")).unwrap();
+    let mut snapshots = vec![Objects::new()];
+    for position in 1..=ledger.state.head.position.get() {
+        projections.run(shown(Arc::clone(&log), position, 1).await).await.unwrap();
+        snapshots.push(projections.view(snapshot).unwrap());
+    }
+    let checked = projections.view(|view| {
+        for (after, pair) in (0..).zip(snapshots.windows(2)) {
+            check_entry(&view.events_between(after, after + 1, |_| true)?, &pair[0], &pair[1]);
+        }
+        Ok(())
+    });
+    checked.unwrap();
+    (projections, directory)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 8, failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -80,23 +101,11 @@ proptest! {
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            let directory = tempfile::tempdir().unwrap();
             let ledger = history(&choices);
-            let log: Arc<dyn ReadLog> = memory_log(&ledger).await;
+            let (projections, _directory) = checked_read_model(&ledger).await;
             let end = ledger.state.head.position.get();
-            let projections = Projections::open(directory.path().join("read.db")).unwrap();
-            let mut snapshots = vec![Objects::new()];
-            for position in 1..=end {
-                projections.run(shown(Arc::clone(&log), position, 1).await).await.unwrap();
-                snapshots.push(projections.view(snapshot).unwrap());
-            }
-            let checked = projections.view(|view| {
-                for (after, pair) in (0..).zip(snapshots.windows(2)) {
-                    check_entry(&view.events_between(after, after + 1, |_| true)?, &pair[0], &pair[1]);
-                }
-                check_books(view, &view.events_between(0, end, |_| true)?)
-            });
-            checked.unwrap();
+            let checked = |view: &View<'_>| check_books(view, &view.events_between(0, end, |_| true)?);
+            projections.view(checked).unwrap();
         });
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn history(choices: &[(u8, u8)]) -> TestLedger {
 }
 
 /// `n` selects the deposit, transfer or other object that the choice applies to.
-fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
+pub(crate) fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
     let ids = if n.is_multiple_of(2) { LTC } else { ETH };
     match what {
         0 => ledger.see_deposit(ids, n, 500_000 + u128::from(n)),
@@ -198,6 +198,7 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.return_authorized",
     "transfer.max_fee_raised",
     "transfer.sped_up",
+    "transfer.blocked",
     "transfer.signing_deferred",
     "transfer.signing_requested",
     "transfer.fee_subsidized",

@@ -14,5 +14,7 @@ mod evidence;
 mod follow;
 mod golden;
 mod histories;
+mod hostile;
+mod orders;
 mod questions;
 mod statements;

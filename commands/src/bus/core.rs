@@ -19,6 +19,8 @@ pub(super) struct Core {
     /// The last entry that the saved snapshot contains.
     snapshot_end: Position,
     pub(super) clock: LogClock,
+    /// Whether entries come from another server's log, and not from commands.
+    pub(super) is_replica: bool,
     /// Why the bus has stopped, once it has.
     pub(super) stopped: watch::Sender<Option<String>>,
 }
@@ -42,6 +44,7 @@ impl Core {
             running: HashSet::new(),
             snapshot_end: position,
             clock,
+            is_replica: false,
             stopped: watch::Sender::new(None),
         };
         report_progress(position);
@@ -64,6 +67,13 @@ impl Core {
         let unreadable = |reason: String| LoadError::Unreadable { position, reason };
         let recorded = crate::recorded(record).map_err(|error| unreadable(error.to_string()))?;
         self.state.evolve(&recorded).map_err(|error| unreadable(error.to_string()))
+    }
+
+    /// Applies an entry that a replica has verified. On failure, stops the bus and returns why.
+    pub(super) fn apply_verified(&mut self, recorded: &RecordedEntry) -> Result<(), String> {
+        let evolved = self.state.evolve(recorded);
+        evolved
+            .map_err(|error| self.stop(format!("an entry can't be applied: {error}")).to_string())
     }
 
     /// Returns the number of entries applied since the saved snapshot.
@@ -99,6 +109,10 @@ impl Core {
     ) -> Result<(Outcome, Option<Append>), CommandError> {
         if let Some(reason) = self.stopped.borrow().clone() {
             return Err(CommandError::Corrupt { reason });
+        }
+        if self.is_replica {
+            let reason = "a mirror executes no commands: send this to the custody server";
+            return Err(CommandError::Unavailable { reason: reason.to_owned() });
         }
         let Request { mut command, actor, idempotency, subject } = request;
         // A reason can come from a signer or a node, which must not be able to block the command by

@@ -15,11 +15,13 @@
 
 mod core;
 mod outcome;
+mod replica;
 mod request;
 mod snapshot;
 mod snapshot_file;
 
 pub use outcome::{EventSummary, Outcome};
+pub use replica::{Replica, ReplicationError};
 pub use request::{CommandError, IdempotencyKey, Request};
 pub use snapshot::Snapshot;
 pub use snapshot_file::SnapshotFile;

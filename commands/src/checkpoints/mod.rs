@@ -211,6 +211,27 @@ impl Checkpoints {
         published.ok_or_else(|| shared.not_witnessed(position, reasons::checkpoint_round_running()))
     }
 
+    /// Waits until the checkpoint on disk covers the whole log, with cosignatures that are at most
+    /// `max_age_s` old. On an idle log, witnesses cosign the same tree again, which proves to a
+    /// mirror that no witnessed entry is being withheld.
+    ///
+    /// Gives up silently after [`CheckpointSettings::witness_timeout`].
+    pub async fn renew(&self, max_age_s: u64) {
+        let shared = &self.0;
+        let Ok(policy) = shared.policy() else { return };
+        let position = shared.bus.log().head().position.get();
+        let now = shared.bus.now();
+        let is_current = |kept: &Option<Arc<CosignedCheckpoint>>| {
+            kept.as_ref().is_some_and(|kept| {
+                kept.head.size >= position && policy.as_of(kept).plus_seconds(max_age_s) >= now
+            })
+        };
+        // New entries get a round anyway. Counting this caller would cause another one after it.
+        let _waiting =
+            (shared.witnessed_size() >= position).then(|| Waiting::one(&shared.waiting_callers));
+        drop(shared.reach(position, shared.on_disk.subscribe(), is_current).await);
+    }
+
     /// Returns the newest checkpoint on disk.
     pub fn published(&self) -> Option<Arc<CosignedCheckpoint>> {
         self.0.on_disk.borrow().clone()

@@ -3,7 +3,7 @@
 
 use crate::{Bus, reasons};
 use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::SystemTime};
-use strongroom_domain::{Reason, governance::ActiveGovernance};
+use strongroom_domain::{Reason, Timestamp, governance::ActiveGovernance};
 use strongroom_eventlog::{
     Checkpoint, Cosigner, LogVerifier, Note, NoteSignature, TreeHead, WitnessPolicy,
 };
@@ -40,7 +40,8 @@ impl Policy {
         })
     }
 
-    pub(super) fn current(bus: &Bus) -> Result<Self, Reason> {
+    /// Returns the policy of the governance configuration in force. Fails on an empty log.
+    pub fn current(bus: &Bus) -> Result<Self, Reason> {
         bus.read(|state| Self::new(state.governance.in_force().map_err(|refusal| refusal.reason)?))
     }
 
@@ -61,6 +62,17 @@ impl Policy {
     /// Verifies that the log signed the checkpoint and enough witnesses cosigned it.
     pub fn count(&self, text: &str) -> Result<CosignedCheckpoint, Reason> {
         self.verify(&parse(text)?)
+    }
+
+    /// Returns the latest time at which enough witnesses vouch for the checkpoint.
+    ///
+    /// A witness never cosigns a smaller tree after a larger one, and any two checkpoints have a
+    /// witness in common. So no later entry was witnessed before this time.
+    pub fn as_of(&self, checkpoint: &CosignedCheckpoint) -> Timestamp {
+        let mut times: Vec<_> = checkpoint.cosigners.iter().map(|cosigner| cosigner.at).collect();
+        times.sort_unstable();
+        let seconds = times.iter().rev().nth(self.needed.saturating_sub(1));
+        Timestamp::EPOCH.plus_seconds(seconds.copied().unwrap_or_default())
     }
 
     /// Returns the head of a checkpoint that the log signed with both keys, whether or not

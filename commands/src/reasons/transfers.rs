@@ -34,20 +34,6 @@ strongroom_domain::define_reasons! {
         "the wallet's funds aren't available at the moment";
     fee_estimate_unavailable() =
         "the network's node or the wallet's key is unavailable";
-    requested_call_would_fail(cause: Reason) =
-        "the contract call would fail: {cause}",
-        next "Check its arguments and amount";
-    requested_withdrawal_would_fail(cause: Reason) =
-        "the withdrawal would fail: {cause}",
-        next "Ask the recipient to accept it, or change the destination or amount";
-    requested_max_fee_too_low(cause: Reason) =
-        "{cause}",
-        next "Set a higher max fee if the policy allows it, or wait for lower fees";
-    requested_withdrawal_too_large(cause: Reason) =
-        "{cause}",
-        next "Split it into several smaller withdrawals";
-    requested_withdrawal_impossible(cause: Reason) =
-        "the wallet can't make this withdrawal now: {cause}";
     too_few_admitted_builds(needed: usize, admitted: usize) =
         "{needed} of the key's participants must sign, but only {admitted} run an admitted build",
         next "Install an admitted build, or propose to admit this one (docs/operate/hardening.md)";

@@ -10,7 +10,10 @@ use std::{
 };
 
 use ipnet::IpNet;
-use serde::{Deserialize, Deserializer, de::Error as _};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, Error as _},
+};
 use strongroom_domain::{SignerId, UserId};
 use strongroom_rpc::NodeConfig;
 use strongroom_service::Logging;
@@ -346,13 +349,17 @@ fn error_with_line(text: &str, error: &toml::de::Error) -> String {
     format!("line {line}: {}", error.message())
 }
 
+/// Reads and parses a configuration file. An error names the line, without quoting it.
+pub fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
+    let refuse = |reason: String| ConfigError { path: path.to_owned(), reason };
+    let text = fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
+    toml::from_str(&text).map_err(|error| refuse(error_with_line(&text, &error)))
+}
+
 impl Config {
     /// Reads and parses the configuration file, and resolves its relative paths.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let refuse = |reason: String| ConfigError { path: path.to_owned(), reason };
-        let text = fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
-        let config: Self =
-            toml::from_str(&text).map_err(|error| refuse(error_with_line(&text, &error)))?;
+        let config: Self = read_toml(path)?;
         Ok(config.below(path.parent().unwrap_or(Path::new("."))))
     }
 

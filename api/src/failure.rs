@@ -2,9 +2,10 @@
 
 use std::{fmt::Display, num::NonZeroU32};
 
+use serde_json::{Map, Value};
 use strongroom_chains::PolicyAddressError;
 use strongroom_commands::CommandError;
-use strongroom_domain::{ProposalId, Refusal, TransferId};
+use strongroom_domain::{ProposalId, Reason, Refusal, TransferId};
 use strongroom_projections::{Behind, QueryError};
 use strongroom_service::state::StateError;
 use strongroom_store::ReadError;
@@ -17,14 +18,13 @@ pub enum ApiError {
     /// A business rule refused the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The request failed with `refusal`, and the log has a `transfer` for it: either one that the
-    /// policy denied, or an earlier one with the same external ID.
+    /// The order failed with `refusal`, and the log has a `transfer` for it: an earlier one if the
+    /// code is `external_id_conflict`, and otherwise the blocked order itself.
     #[error("{refusal}")]
     RefusedAndRecorded { refusal: Refusal, transfer: TransferId },
-    /// The request failed with `refusal`, because the earlier `proposal` has used the book
-    /// transfer's external ID.
+    /// Like [`Self::RefusedAndRecorded`], for a book transfer.
     #[error("{refusal}")]
-    AlreadyProposed { refusal: Refusal, proposal: ProposalId },
+    BookTransferRefused { refusal: Refusal, proposal: ProposalId },
     /// The string isn't a valid address on the network.
     #[error("{0}")]
     Address(String),
@@ -51,7 +51,7 @@ pub enum ApiError {
     NotFound { what: &'static str, id: String },
     /// The requested resource doesn't exist, for a reason that the caller can act on.
     #[error("{0}")]
-    Missing(strongroom_domain::Reason),
+    Missing(Reason),
     /// The request has no valid credential.
     #[error(
         "authentication is required: sign in, send a valid API token as `Authorization: Bearer sr1_…`, or sign the request"
@@ -98,9 +98,57 @@ pub enum ApiError {
     /// The server or one of its dependencies is unavailable. The request can be retried later.
     #[error("{0}")]
     Unavailable(String),
+    /// A mirror has forwarded the request, but can't confirm from its own copy of the log what came
+    /// of it. It may have taken effect, or may still do so.
+    #[error("{0}")]
+    OutcomeUnknown(Reason),
+    /// A mirror can't prove that its copy of the log is recent.
+    #[error("{0}")]
+    MirrorStale(Reason),
+    /// A mirror has found a fork or an invalid entry, and waits for its operator.
+    #[error("{0}")]
+    MirrorHalted(Reason),
+    /// The server to which a mirror forwarded the request claims to have refused it.
+    #[error("{}", .0.detail)]
+    Upstream(Box<UpstreamProblem>),
     /// Stored data is corrupt, so the server must stop.
     #[error("{0}")]
     Corrupt(String),
+}
+
+/// The parts of another server's problem document that a mirror passes on. None is verified.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct UpstreamProblem {
+    /// The HTTP status.
+    pub status: u16,
+    /// The error code.
+    pub code: String,
+    /// The code of the specific check that failed, if a rule refused the request.
+    pub reason_code: Option<String>,
+    /// The explanation, without control characters.
+    pub detail: String,
+    /// The values that `detail` refers to.
+    pub params: Map<String, Value>,
+}
+
+impl UpstreamProblem {
+    /// The maximum length of each text, in characters.
+    const MAX_CHARS: usize = 1_000;
+
+    /// Reads a problem document, which may be hostile or no problem document at all.
+    pub(crate) fn new(status: u16, document: &Value) -> Self {
+        let text = |field: &str| {
+            let characters = document.get(field)?.as_str()?.chars();
+            Some(characters.filter(|c| !c.is_control()).take(Self::MAX_CHARS).collect::<String>())
+        };
+        Self {
+            status,
+            code: text("code").unwrap_or_else(|| "malformed".to_owned()),
+            reason_code: text("reason_code"),
+            detail: text("detail").unwrap_or_default(),
+            params: document.get("params").and_then(Value::as_object).cloned().unwrap_or_default(),
+        }
+    }
 }
 
 impl ApiError {
@@ -114,7 +162,7 @@ impl ApiError {
     pub const fn refusal(&self) -> Option<&Refusal> {
         let (Self::Refused(refusal)
         | Self::RefusedAndRecorded { refusal, .. }
-        | Self::AlreadyProposed { refusal, .. }) = self
+        | Self::BookTransferRefused { refusal, .. }) = self
         else {
             return None;
         };

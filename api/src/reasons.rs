@@ -2,7 +2,7 @@
 //! the API's own jobs. None of them is ever stored in the log.
 
 use strongroom_domain::{
-    Address, Asset, Digest, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
+    Asset, Digest, Network, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
     reason::AssetAmount,
 };
 
@@ -21,10 +21,64 @@ define_reasons! {
         "only the creator of this webhook endpoint can do that",
         next "Use the creator's credential, or create an endpoint of your own";
 
+    // Mirrors.
+    not_a_mirror() =
+        "this is the custody server, whose responses nothing verifies",
+        next "Connect to a strongroom-mirror (docs/integrate/verify.md)";
+    operation_not_mirrored() =
+        "a mirror doesn't offer this operation",
+        next "Send the request to the custody server";
+    personal_data_not_accepted() =
+        "the custody server accepts no personal data, and has stored none of this request",
+        next "Send it to a mirror, or to the compliance server (docs/policy/screening.md)";
+    compliance_server_not_configured() =
+        "this mirror has no compliance server to which it could forward personal data",
+        next "Set `compliance` in mirror.toml";
+    forwarding_requires_mirror_token() =
+        "a mirror forwards writes only for API tokens of its own service account",
+        next "Set `service_account` in mirror.toml, and issue one with `strongroom-mirror token issue`";
+    mainnet_unobserved(network: Network) =
+        "the policy requires no observers on {network}, so a compromised custody server could \
+         invent deposits",
+        next "Add an observer rule to the policy (docs/operate/observers.md)";
+    omnibus_address_of_client(wallet: WalletId) =
+        "the omnibus address of wallet {wallet} must belong to a house account, because its owner is \
+         credited with every payment to it",
+        next "For a new wallet, send `client_id` instead of `account_id`. Otherwise, use another wallet";
+    mirror_stale(cause: Reason) =
+        "the mirror can't prove that its copy of the log is recent: {cause}",
+        next "Check the custody server, the signers and this host's clock (docs/operate/mirror.md)";
+    mirror_halted(cause: Reason) =
+        "the mirror has halted: {cause}",
+        next "Treat the custody server as compromised, unless a quorum has rolled the log back \
+              (docs/operate/mirror.md)";
+    cosignatures_outdated() = "the newest cosignatures that it has received are too old";
+    write_unanswered() =
+        "the request was forwarded, but the server didn't report an outcome",
+        next "Retry it unchanged";
+    order_not_in_log() =
+        "the order was forwarded, but the witnessed log has neither accepted nor blocked it",
+        next "Keep its funds locked, and retry it unchanged";
+    write_not_witnessed() =
+        "the custody server reports a success, but witnesses haven't cosigned it yet",
+        next "Retry the request unchanged";
+    write_contradicted(field: &str) =
+        "the custody server reports a success, but the witnessed log doesn't confirm its {field}",
+        next "Retry the request unchanged. If this persists, treat the server as compromised";
+
     // Approvals and signatures.
     vote_relay_forbidden() =
-        "only the compliance server can relay votes, and only on screenings and deposit holds";
-    passkey_relay_forbidden() = "only the compliance server can relay a passkey enrollment";
+        "only a mirror with the relay role can relay any vote. The compliance server can relay only \
+         single votes on screenings and deposit holds";
+    passkey_relay_forbidden() =
+        "only the compliance server or a mirror can relay a new passkey, for the user who is signed \
+         in there and for its own origin";
+    mirror_not_a_relay() =
+        "this mirror accepts no votes, because its service account doesn't have the relay role",
+        next "Vote at a mirror that has it (docs/operate/mirror.md)";
+    relay_not_recorded() =
+        "the request was forwarded, but the witnessed log doesn't have it",
+        next "Retry it. If this persists, ask the mirror's operator what the custody server responded";
     passkey_of_other_origin(origin: &str) =
         "this passkey is registered for {origin}",
         next "Vote there, or use another approval key";
@@ -53,26 +107,10 @@ define_reasons! {
         "proof of reserves {epoch} counts no balance of this client";
 
     // Transfers and invoices.
-    amount_differs_from_invoice(invoiced: AssetAmount, requested: AssetAmount) =
-        "the invoice is for {invoiced}, but the withdrawal is for {requested}",
-        next "Request exactly the invoiced amount";
-    amount_below_relay_minimum(amount: AssetAmount, minimum: AssetAmount) =
-        "the recipient would receive {amount}, which is below the network's dust limit",
-        next "Send at least {minimum} after fees";
-    call_target_not_deployed(address: &Address) =
-        "the node reports no contract at {address}",
-        next "Correct the address in the allowlist";
-    call_value_not_an_address(name: &str) = "the call's value {name} is not a valid address";
     cancel_of_internal_transfer() =
         "an internal transfer has no initiator who could cancel it",
         next "Ask a security officer to stop it";
     cancel_in_wrong_state(state: &str) = "a transfer in the state {state} can't be canceled";
-    client_has_no_account_in_asset(asset: Asset) =
-        "the client has no account in {asset}",
-        next "Check `client_id` and `asset`";
-    client_has_several_accounts_in_asset(asset: Asset) =
-        "`client_id` is ambiguous, because the client has several accounts in {asset}",
-        next "Name the one that pays in `account_id`";
     order_already_placed() = "this order was already placed, so its fee is not estimated again";
     invoice_exceeds_node_headroom(wallet: WalletId, amount: AssetAmount, headroom: AssetAmount) =
         "the node of wallet {wallet} may currently receive at most {headroom}, but the invoice \

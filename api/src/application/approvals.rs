@@ -7,7 +7,7 @@ use strongroom_domain::{
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::{SignedVote, Vote},
     can_vote,
-    governance::{Role, ServiceAccount, User, UserChange},
+    governance::{Role, ServiceAccount, SignaturePurpose, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
 };
@@ -32,7 +32,7 @@ use crate::{
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
-    [about_proposals(), for_compliance_officers(), about_users_and_policies()].concat()
+    [about_proposals(), for_relays(), about_users_and_policies()].concat()
 }
 
 fn about_proposals() -> Vec<Operation> {
@@ -95,23 +95,26 @@ fn about_proposals() -> Vec<Operation> {
     ]
 }
 
-/// Returns the operations that the compliance server relays, because compliance officers sign in
-/// only there.
-fn for_compliance_officers() -> Vec<Operation> {
+/// Returns the operations that mirrors and the compliance server relay for the users who sign in
+/// there.
+fn for_relays() -> Vec<Operation> {
     vec![
         post("relay_vote", "/api/v1/approvals/{id}/relay", Application::relay_vote)
             .says(
-                "Records a vote that a compliance officer has signed at the compliance server.",
-                "Only the compliance server can send it, and only about clearing or holding a \
-                 deposit. It can't sign for an officer.",
+                "Records a vote that a user has signed at a mirror or at the compliance server.",
+                "Only their service accounts can send it, and the compliance server only about \
+                 clearing or holding a deposit. They can't sign for a user.",
             )
-            .roles(&[Role::Compliance]),
-        post("relay_approval_key", "/api/v1/officer-passkeys", Application::relay_passkey)
+            .roles(&[Role::Compliance, Role::Relay])
+            .under_load(LoadShedding::BeforeOthers),
+        post("relay_approval_key", "/api/v1/approval-passkeys", Application::relay_passkey)
             .says(
-                "Proposes a passkey that a compliance officer has created at the compliance server.",
-                "Only the compliance server can send it. The quorum for users decides.",
+                "Proposes a passkey that a user has created at a mirror or at the compliance server.",
+                "An approver's browser sends it to the mirror. The custody server accepts it only from \
+                 service accounts. The quorum for users decides.",
             )
-            .roles(&[Role::Compliance])
+            .roles(&[Role::Approver, Role::Compliance, Role::Relay])
+            .step_up()
             .status(202),
     ]
 }
@@ -170,61 +173,65 @@ struct ReadApprovalMessage {
 /// A vote, signed with the user's own key. It has a `signature` or `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct CastVote {
+pub(super) struct CastVote {
     /// The user's vote: `approve` or `reject`.
     #[schema(value_type = String, example = "approve")]
-    vote: Vote,
+    pub(super) vote: Vote,
     /// The public key with which the user signs, in hex. The governance configuration must contain
     /// it.
     #[schema(value_type = String)]
-    key: Bytes,
+    pub(super) key: Bytes,
     /// The signature over the whole approval message, in hex. For Ed25519 and P-256 keys.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
-    signature: Option<Bytes>,
+    pub(super) signature: Option<Bytes>,
     /// The signature in another form, such as a passkey assertion.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
-    evidence: Option<VoteEvidence>,
+    pub(super) evidence: Option<VoteEvidence>,
 }
 
-/// The vote of a compliance officer, signed with their own passkey.
+/// Another user's vote, signed with their own key.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RelayVote {
-    /// The officer who has signed.
+    /// The user who has signed.
     #[schema(value_type = uuid::Uuid)]
     user: UserId,
-    /// The officer's vote: `approve` or `reject`.
+    /// The user's vote: `approve` or `reject`.
     #[schema(value_type = String, example = "approve")]
     vote: Vote,
-    /// The passkey's public key, in hex. The governance configuration must contain it.
+    /// The public key that has signed, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
-    /// The passkey's assertion.
+    /// The signature, or the passkey's assertion.
     #[schema(value_type = views::ApprovalEvidence)]
     evidence: VoteEvidence,
+    /// For a bulk approval, the proposals that its message lists. The path names the first one.
+    #[serde(default)]
+    #[schema(value_type = Option<Vec<String>>)]
+    bulk: Option<Vec<ProposalId>>,
 }
 
-/// A compliance officer's new passkey for approvals.
+/// A user's new passkey for approvals.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct RelayPasskey {
-    /// The officer who has created it.
+pub(super) struct RelayPasskey {
+    /// The user who has created it.
     #[schema(value_type = uuid::Uuid)]
-    user: UserId,
+    pub(super) user: UserId,
     /// The passkey's public key, in hex.
     #[schema(value_type = String)]
-    key: Bytes,
+    pub(super) key: Bytes,
     /// The passkey's credential ID, in hex.
     #[schema(value_type = String, example = "5c1f09be7a4d4e21")]
-    credential: Bytes,
-    /// The relying party ID: the host of the compliance server's console.
+    pub(super) credential: Bytes,
+    /// The relying party ID: the host of the mirror, or of the compliance server's console.
     #[schema(example = "officers.bank.example")]
-    rp_id: String,
-    /// The origin of that console.
+    pub(super) rp_id: String,
+    /// The origin of that host.
     #[schema(example = "https://officers.bank.example")]
-    origin: String,
+    pub(super) origin: String,
 }
 
 /// Returns the request's `signature` or its `evidence`. Exactly one of them must be present.
@@ -239,26 +246,28 @@ pub(super) fn either_evidence(
     }
 }
 
-/// Refuses votes that the compliance server may not relay. If it is compromised, it can make an
+/// Refuses votes that the sender may not relay. A compromised compliance server can make an
 /// officer's passkey sign any message, so such a signature must never approve a withdrawal, a
 /// policy or a change of users.
 fn check_relayed(
     state: &State,
     sender: UserId,
-    officer: UserId,
+    relayed: &RelayVote,
     proposal: ProposalId,
 ) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
+    if governance.may(sender, &[Role::Relay]).is_ok() {
+        return Ok(());
+    }
     let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
     // `decide` refuses a vote on a closed proposal, unless it is a retry.
-    let is_about_other = votes.is_some_and(|votes| {
-        !matches!(votes.opened.subject, Subject::Screening(_) | Subject::HoldDeposit(_))
-    });
+    let purpose = votes.map(|votes| SignaturePurpose::for_subject(&votes.opened.subject));
+    let is_about_other = relayed.bulk.is_some() || purpose == Some(SignaturePurpose::General);
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.service_accounts.contains_key(&sender) || is_about_other || is_unknown {
         return Err(Refusal::new(ErrorCode::RoleMissing, reasons::vote_relay_forbidden()));
     }
-    governance.may(officer, &[Role::Compliance])
+    governance.may(relayed.user, &[Role::Compliance])
 }
 
 /// A proposal, and the message that an approver signs to vote on it.
@@ -358,8 +367,17 @@ impl Application {
     async fn relay_vote(self, call: Call<RelayVote>) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
-        let RelayVote { user, vote, key, evidence } = request;
-        self.bus().read(|state| check_relayed(state, caller.user, user, proposal))?;
+        self.bus().read(|state| check_relayed(state, caller.user, &request, proposal))?;
+        let RelayVote { user, vote, key, evidence, bulk } = request;
+        if let Some(proposals) = bulk {
+            if vote != Vote::Approve || proposals.first() != Some(&proposal) {
+                let reason = "it must start with the proposal in the path, and can only approve";
+                return Err(ApiError::invalid_field("bulk", reason));
+            }
+            let command = Command::BulkApprove { proposals, approver: user, key, evidence };
+            self.execute(&caller, idempotency, command, Value::Null).await?;
+            return self.written(&caller, proposal).await;
+        }
         let signed = SignedVote { vote, approver: user, key, evidence };
         self.record_vote(&caller, idempotency, proposal, signed).await
     }
@@ -391,7 +409,7 @@ impl Application {
             && let Some(protocol_version) =
                 self.bus().read(|state| proposed_protocol_version(state, proposal))
         {
-            self.0.parts.signers.check_protocol_version(protocol_version)?;
+            self.custody()?.signers.check_protocol_version(protocol_version)?;
         }
         let command = Command::CastVote { proposal, vote, approver, key, evidence };
         self.execute(caller, idempotency, command, Value::Null).await?;
@@ -508,8 +526,21 @@ impl Application {
         })
     }
 
-    /// Returns those of the caller's approval keys that are passkeys for this server's origin.
+    /// Returns the origin at which `user` must vote, or `None` if passkeys for this server's can.
+    pub fn other_approval_origin(&self, user: UserId) -> Option<String> {
+        self.bus().read(|state| {
+            let governance = state.governance.in_force().ok()?;
+            let is_ours = governance.is_approval_origin(&self.0.parts.origin);
+            governance.approval_origin(user).filter(|_| !is_ours).cloned()
+        })
+    }
+
+    /// Returns those of the caller's approval keys that are passkeys for this server's origin, and
+    /// can vote.
     pub fn passkeys_to_use(&self, caller: &Caller) -> Vec<PasskeyToUse> {
+        if self.other_approval_origin(caller.user).is_some() {
+            return Vec::new();
+        }
         let keys = self.approval_keys(caller).into_iter();
         keys.filter_map(|key| match key {
             ApprovalKey::WebAuthn { key, credential, rp_id, origin } => {

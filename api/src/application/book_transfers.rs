@@ -6,13 +6,13 @@ use strongroom_api_types::{BookTransferLeg, CreateBookTransfer};
 use strongroom_domain::{
     AccountId, Amount, Command, Date, ErrorCode, ProposalId, Refusal, State,
     governance::Role,
-    proposal::{BookTransfer, Subject},
+    proposal::{Blocked, BookTransfer, Subject},
     reasons::external_id_used_by_book_transfer,
 };
 use strongroom_projections::{BOOK_TRANSFERS, Filter};
 
 use super::{
-    ApiError, Application, Call, Operation, objects,
+    ApiError, Application, Call, Caller, Operation, objects,
     operation::post,
     orders::{index_mismatch, read_amount},
 };
@@ -26,7 +26,8 @@ pub(super) fn operations() -> Vec<Operation> {
         post("create_book_transfer", "/api/v1/book-transfers", Application::create_book_transfer)
             .says(
                 "Creates a book transfer.",
-                "It is posted once its quorum has approved it. If the `external_id` was used before, an \
+                "It is posted once its quorum has approved it. If a rule refuses it, it is recorded as \
+                 `blocked`, and the error has `blocked: true`. If the `external_id` was used before, an \
                  identical request returns the original, and a different one is refused with \
                  `external_id_conflict`.",
             )
@@ -47,7 +48,8 @@ fn read_legs(
     for (index, leg) in legs.iter().enumerate() {
         let field = |name: &str| format!("{side}[{index}].{name}");
         let account = state.accounts.get(&leg.account_id).and_then(|account| account.active().ok());
-        let unknown = || ApiError::invalid_field(&field("account_id"), "there is no such account");
+        // Not `malformed`: a derived account can still be opened, and the order then be posted.
+        let unknown = || ApiError::NotFound { what: "account", id: leg.account_id.to_string() };
         let asset = account.ok_or_else(unknown)?.asset;
         let amount = (leg.amount, leg.amount_decimal.as_deref());
         let amount = read_amount(state, &field("amount"), asset, amount)?.ok_or_else(|| {
@@ -64,51 +66,112 @@ fn read_legs(
     Ok(amounts)
 }
 
+/// A request for a book transfer, with its amounts in base units.
+pub(super) struct BookTransferOrder {
+    pub(super) subject: BookTransfer,
+    /// The order date, if the request has one.
+    requested_date: Option<Date>,
+}
+
+impl BookTransferOrder {
+    /// Returns the command that records `refusal` of this order.
+    pub(super) fn block_command(&self, caller: &Caller, refusal: Refusal) -> Command {
+        let Refusal { code, reason } = refusal;
+        let order = self.subject.clone();
+        Command::BlockBookTransfer(Blocked { order, initiator: caller.user, code, reason })
+    }
+}
+
 impl Application {
+    /// Converts the amounts of a request.
+    pub(super) fn book_transfer_order(
+        &self,
+        request: CreateBookTransfer,
+    ) -> Result<BookTransferOrder, ApiError> {
+        let CreateBookTransfer { external_id, order_date, from, to, .. } = request;
+        let subject = BookTransfer {
+            external_id,
+            order_date: self.order_date(order_date),
+            from: self.bus().read(|state| read_legs(state, "from", &from))?,
+            to: self.bus().read(|state| read_legs(state, "to", &to))?,
+        };
+        Ok(BookTransferOrder { subject, requested_date: order_date })
+    }
+
+    /// Places an order for a book transfer, or blocks it if it is refused.
     async fn create_book_transfer(
         self,
         call: Call<CreateBookTransfer>,
     ) -> Result<objects::BookTransfer, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
-        let CreateBookTransfer { external_id, order_date, from, to, expires_in_s } = request;
-        let order = BookTransfer {
-            external_id,
-            order_date: order_date.unwrap_or_else(|| Date::from_timestamp(self.bus().now())),
-            from: self.bus().read(|state| read_legs(state, "from", &from))?,
-            to: self.bus().read(|state| read_legs(state, "to", &to))?,
-        };
+        let expires_in_s = request.expires_in_s;
+        let order = self.book_transfer_order(request)?;
         if let Some(original) = self.original_book_transfer(&order).await? {
             return self.written(&caller, original).await;
         }
-        self.order_date(Some(order.order_date))?;
-        let subject = Subject::BookTransfer(order.clone());
-        let result = self.propose(&caller, idempotency, subject, expires_in_s).await;
-        if self.lost_race(result.as_ref().err()).await?
-            && let Some(original) = self.original_book_transfer(&order).await?
-        {
-            return self.written(&caller, original).await;
+        let subject = Subject::BookTransfer(order.subject.clone());
+        let (placed, is_counted) = match self.check_order_date(order.subject.order_date) {
+            Ok(()) => (self.propose(&caller, idempotency, subject, expires_in_s).await, true),
+            Err(refusal) => (Err(refusal.into()), false),
+        };
+        let Err(ApiError::Refused(refusal)) = placed else {
+            return self.written(&caller, placed?).await;
+        };
+        let command = order.block_command(&caller, refusal.clone());
+        match self.block(&caller, command, is_counted).await {
+            Ok(()) => {
+                let BookTransfer { external_id, order_date, .. } = &order.subject;
+                let proposal = ProposalId::for_order(external_id, *order_date);
+                Err(ApiError::BookTransferRefused { refusal, proposal })
+            }
+            // Another request may have decided the order in the meantime.
+            Err(failure @ ApiError::Refused(_)) => {
+                let original = self.logged_book_transfer(&order).await?.ok_or(failure)?;
+                self.written(&caller, original).await
+            }
+            Err(failure) => Err(failure),
         }
-        self.written(&caller, result?).await
     }
 
-    /// Returns the book transfer that has the order's external ID, or refuses if it differs from
-    /// the order.
+    /// Like [`Self::original_book_transfer`], but also counts entries that aren't durable yet.
+    pub(super) async fn logged_book_transfer(
+        &self,
+        order: &BookTransferOrder,
+    ) -> Result<Option<ProposalId>, ApiError> {
+        self.catch_up_on_orders().await?;
+        self.original_book_transfer(order).await
+    }
+
+    /// Returns the book transfer that has the order's external ID. Fails if it differs from the
+    /// order, or was blocked.
     async fn original_book_transfer(
         &self,
-        order: &BookTransfer,
+        BookTransferOrder { subject: order, requested_date }: &BookTransferOrder,
     ) -> Result<Option<ProposalId>, ApiError> {
         let filter = Filter::equals("external_id", order.external_id.as_str());
-        let Some(entry) = self.first_entry(&BOOK_TRANSFERS, filter).await? else { return Ok(None) };
-        let Command::Propose { proposal, subject: Subject::BookTransfer(original), .. } =
-            entry.command
-        else {
+        let found = self.order_entry(&BOOK_TRANSFERS, filter, *requested_date).await?;
+        let Some((entry, is_same_date)) = found else { return Ok(None) };
+        let (original, mut refusal) = if let Command::BlockBookTransfer(Blocked {
+            order,
+            code,
+            reason,
+            ..
+        }) = entry.command
+        {
+            (order, Some(Refusal::new(code, reason)))
+        } else if let Command::Propose { subject: Subject::BookTransfer(order), .. } = entry.command
+        {
+            (order, None)
+        } else {
             return self.stop_if_corrupt(Err(index_mismatch()));
         };
-        if (&original.from, &original.to) != (&order.from, &order.to) {
+        let proposal = ProposalId::for_order(&original.external_id, original.order_date);
+        if !is_same_date || (&original.from, &original.to) != (&order.from, &order.to) {
             let reason = external_id_used_by_book_transfer(proposal);
-            let refusal = Refusal::new(ErrorCode::ExternalIdConflict, reason);
-            return Err(ApiError::AlreadyProposed { refusal, proposal });
+            refusal = Some(Refusal::new(ErrorCode::ExternalIdConflict, reason));
         }
-        Ok(Some(proposal))
+        refusal.map_or(Ok(Some(proposal)), |refusal| {
+            Err(ApiError::BookTransferRefused { refusal, proposal })
+        })
     }
 }

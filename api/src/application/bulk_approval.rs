@@ -79,22 +79,22 @@ impl ChosenProposals {
 /// `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct BulkApprove {
+pub(super) struct BulkApprove {
     /// The proposals that the approval message lists, in the same order.
     #[schema(value_type = Vec<String>)]
-    proposals: Vec<ProposalId>,
+    pub(super) proposals: Vec<ProposalId>,
     /// The public key with which the user signs, in hex. The governance configuration must contain
     /// it.
     #[schema(value_type = String)]
-    key: Bytes,
+    pub(super) key: Bytes,
     /// The signature over the whole approval message, in hex. For Ed25519 and P-256 keys.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
-    signature: Option<Bytes>,
+    pub(super) signature: Option<Bytes>,
     /// The signature in another form, such as a passkey assertion.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
-    evidence: Option<VoteEvidence>,
+    pub(super) evidence: Option<VoteEvidence>,
 }
 
 impl Application {
@@ -134,14 +134,7 @@ impl Application {
             Command::BulkApprove { proposals: proposals.clone(), approver, key, evidence };
         let outcome = self.execute(&caller, idempotency, command, Value::Null).await?;
         let recorded = proposals_with(&outcome, "proposal.approved");
-        let now = self.bus().now();
-        // The entry doesn't record why an approval was skipped, so the reasons are computed from
-        // the current state.
-        let refusals = self.bus().read(|state| {
-            let missing = proposals.iter().filter(|id| !recorded.contains(id));
-            missing.map(|id| (*id, explain_skipped(state, *id, approver, now))).collect()
-        });
-        let left_out = self.left_out_views(&caller, refusals).await;
+        let left_out = self.skipped_views(&caller, &proposals, &recorded).await;
         Ok(views::BulkApprovalResult {
             approver: approver.to_string(),
             approved: as_texts(&recorded),
@@ -149,6 +142,22 @@ impl Application {
             left_out,
             position: outcome.position,
         })
+    }
+
+    /// Explains why some of the `listed` proposals didn't get the caller's approval. The entry
+    /// doesn't record that, so the reasons are computed from the current state.
+    pub(super) async fn skipped_views(
+        &self,
+        caller: &Caller,
+        listed: &[ProposalId],
+        recorded: &BTreeSet<ProposalId>,
+    ) -> Vec<views::LeftOutProposal> {
+        let now = self.bus().now();
+        let refusals = self.bus().read(|state| {
+            let missing = listed.iter().filter(|id| !recorded.contains(id));
+            missing.map(|id| (*id, explain_skipped(state, *id, caller.user, now))).collect()
+        });
+        self.left_out_views(caller, refusals).await
     }
 
     async fn left_out_views(
@@ -219,6 +228,6 @@ fn proposals_with(outcome: &Outcome, kind: &str) -> BTreeSet<ProposalId> {
     ids.collect()
 }
 
-fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
+pub(super) fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
     ids.into_iter().map(ToString::to_string).collect()
 }

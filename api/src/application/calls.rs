@@ -1,11 +1,11 @@
 //! Resolves a requested contract call against the full function signature in the allowlist.
 
-use crate::reasons;
 use std::collections::BTreeMap;
 use strongroom_api_types::RequestedCall;
 use strongroom_domain::{
     Address, Asset, ErrorCode, Refusal, State,
     call::{Call, Function, ValueType},
+    reasons,
 };
 
 /// Returns the contract call that a request makes. A request without a function calls `receive()`

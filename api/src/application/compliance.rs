@@ -300,7 +300,7 @@ impl Application {
 
     /// Returns the latest results of the audit controls for the current quarter.
     pub fn controls(&self) -> Result<Arc<EvidenceReport>, ApiError> {
-        let controls = self.0.parts.controls.as_ref().ok_or_else(|| {
+        let controls = self.custody()?.controls.as_ref().ok_or_else(|| {
             let reason = "this server checks no controls: name their directory in [controls] of strongroom.toml";
             ApiError::Unavailable(reason.to_owned())
         })?;

@@ -226,7 +226,8 @@ const UNUSABLE_KEYS: ComputedField = ComputedField {
         "Keys that the signer can't use at the moment, although it responds.",
     ),
     read: |application, presenter, row| {
-        let unusable_keys = application.0.parts.signers.unusable_keys().into_iter();
+        let unusable_keys =
+            application.custody().into_iter().flat_map(|custody| custody.signers.unusable_keys());
         let keys_of_signer =
             unusable_keys.filter(|((signer, _), _)| row.text("signer") == signer.to_string());
         let keys = keys_of_signer
@@ -243,7 +244,10 @@ const ENTRIES_BEHIND: ComputedField = ComputedField {
     .optional(),
     read: |application, _, row| {
         let signer: SignerId = row.read("signer")?;
-        let verified = application.0.parts.signers.positions().get(&signer).copied();
+        let verified = application
+            .custody()
+            .ok()
+            .and_then(|custody| custody.signers.positions().get(&signer).copied());
         let head = application.bus().log().head().position.get();
         Ok(json!(verified.map(|position| head.saturating_sub(position))))
     },

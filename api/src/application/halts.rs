@@ -82,7 +82,10 @@ impl Application {
             });
             views.collect()
         });
-        let reported = self.0.parts.signers.unrecorded_halts().into_values().flatten();
+        let reported = self
+            .custody()
+            .into_iter()
+            .flat_map(|custody| custody.signers.unrecorded_halts().into_values().flatten());
         let unrecorded: BTreeMap<FreezeId, SignedHalt> = reported.collect();
         halts.extend(unrecorded.into_iter().map(|(id, signed)| views::EmergencyHalt {
             halt: id.to_string(),

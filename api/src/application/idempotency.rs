@@ -34,6 +34,11 @@ impl IdempotentRequest {
         Self { key: uuid::Uuid::now_v7().to_string(), request_sha256: Digest::sha256(b"") }
     }
 
+    /// Returns the key, which a mirror sends on to the custody server.
+    pub(super) fn key(&self) -> &str {
+        &self.key
+    }
+
     /// Derives a separate key for one of several commands of the same request. It contains spaces,
     /// so it can't collide with a caller's key.
     pub(super) fn part(mut self, name: &str) -> Self {

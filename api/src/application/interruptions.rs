@@ -65,8 +65,9 @@ impl Application {
                 .collect()
         });
         for (key, wallet) in wallets {
+            let Ok(custody) = self.custody() else { break };
             // Query the signers outside the state lock.
-            let able = self.0.parts.signers.able_signers(key);
+            let able = custody.signers.able_signers(key);
             interruptions
                 .extend(self.bus().read(|state| stopped_wallet(state, key, wallet, &able)));
         }
@@ -75,8 +76,9 @@ impl Application {
     }
 
     fn unsigned_log(&self) -> Option<Interruption> {
-        let is_first = self.checkpoints().published().is_none();
-        let trouble = self.checkpoints().health().trouble;
+        let checkpoints = &self.custody().ok()?.checkpoints;
+        let is_first = checkpoints.published().is_none();
+        let trouble = checkpoints.health().trouble;
         let cause = trouble.or_else(|| is_first.then(reasons::first_checkpoint_pending))?;
         let reason = reasons::interrupted_by_missing_witnesses(cause);
         let covers = FreezeScope::Everything.to_string();

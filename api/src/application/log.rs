@@ -7,17 +7,18 @@ use std::{
 };
 
 use futures::{Stream, TryStreamExt as _, stream};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use strongroom_commands::checkpoints::CosignedCheckpoint;
+use strongroom_commands::checkpoints::{CosignedCheckpoint, Health, Policy};
 use strongroom_domain::{TransferId, governance::Role};
 use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
+use strongroom_follower::NO_CHECKPOINT_YET;
 use strongroom_projections::TRANSFERS;
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Caller, Operation, ReasonPresenter,
+    ApiError, Application, Call, Caller, Host, Operation, ReasonPresenter,
     details::{Detail, transfer_streams},
     operation::{get, get_with_query},
     paging::page_limit,
@@ -55,7 +56,34 @@ pub(super) fn operations() -> Vec<Operation> {
         })
         .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
         .roles(&Role::ALL),
+        get_with_query("await_checkpoint", "/api/v1/log/checkpoint/next", Application::next_checkpoint)
+            .says(
+                "Waits for new entries, and returns a checkpoint of the whole log.",
+                "Mirrors follow the log with this. If its cosignatures are older than `wait_s`, the \
+                 witnesses renew them first, which proves that they have cosigned no later entry. While \
+                 they are unavailable, the newest checkpoint is returned after five more seconds.",
+            )
+            .roles(LOG_READERS),
     ]
+}
+
+/// The entries that the caller already has.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct AwaitCheckpoint {
+    /// The number of entries that the caller has. Default: 0.
+    after: Option<u64>,
+    /// How many seconds to wait if there is no later entry yet. At most 20. Default: 0.
+    wait_s: Option<u64>,
+}
+
+/// A witnessed checkpoint.
+#[derive(Serialize, ToSchema)]
+struct CheckpointNote {
+    /// The signed note (C2SP tlog-checkpoint), as `GET /checkpoint` returns it.
+    #[schema(example = "strongroom/0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\n412\n…")]
+    note: String,
 }
 
 /// Selects log entries.
@@ -153,8 +181,9 @@ impl Application {
         if let Some(reason) = self.worker().fatal_error() {
             return Err(ApiError::Unavailable(reason));
         }
+        self.admit("read_readiness")?;
         self.read(|view| view.head()).await?;
-        Ok(match self.checkpoints().health().trouble {
+        Ok(match self.witness_health().trouble {
             None => "ready\n".to_owned(),
             Some(reason) => format!("ready\nno new checkpoint: {reason}\n"),
         })
@@ -192,11 +221,53 @@ fn entry_view(record: &Record) -> views::LogEntry {
 impl Application {
     /// Returns the newest checkpoint that enough witnesses have cosigned.
     pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, ApiError> {
-        self.checkpoints().published().ok_or_else(|| {
-            let reason = self.checkpoints().health().trouble;
+        let published = match &self.0.parts.host {
+            Host::Custody(custody) => custody.checkpoints.published(),
+            Host::Mirror(link) => link.status.borrow().checkpoint.clone(),
+        };
+        published.ok_or_else(|| {
+            let reason = self.witness_health().trouble;
             let reason = reason.unwrap_or_else(reasons::first_checkpoint_pending);
-            ApiError::Unavailable(format!("there is no checkpoint yet: {reason}"))
+            ApiError::Unavailable(format!("{NO_CHECKPOINT_YET}: {reason}"))
         })
+    }
+
+    /// Returns the status of the witnesses. It is empty on a mirror, which doesn't contact them.
+    fn witness_health(&self) -> Health {
+        self.custody().map(|custody| custody.checkpoints.health()).unwrap_or_default()
+    }
+
+    /// Waits briefly for a checkpoint that covers the entry at `position`.
+    async fn checkpoint_covering(
+        &self,
+        position: u64,
+    ) -> Result<Arc<CosignedCheckpoint>, ApiError> {
+        match &self.0.parts.host {
+            Host::Custody(custody) => {
+                let checkpoint = custody.checkpoints.publish(position).await;
+                checkpoint.map_err(|error| ApiError::Unavailable(error.to_string()))
+            }
+            Host::Mirror(link) => link.checkpoint_covering(position).await.ok_or_else(|| {
+                ApiError::Unavailable("the mirror is still catching up: try again soon".to_owned())
+            }),
+        }
+    }
+
+    async fn next_checkpoint(
+        self,
+        call: Call<AwaitCheckpoint>,
+    ) -> Result<CheckpointNote, ApiError> {
+        let AwaitCheckpoint { after, wait_s } = call.request;
+        let wait = wait_limit("wait_s", wait_s)?;
+        self.wait_for_entry(after.unwrap_or(0), wait).await?;
+        match &self.0.parts.host {
+            // Cosignatures have whole seconds, so even a new one can be a second old.
+            Host::Custody(custody) => custody.checkpoints.renew(wait.as_secs().max(2)).await,
+            Host::Mirror(link) => {
+                link.checkpoint_covering(self.bus().log().head().position.get()).await;
+            }
+        }
+        Ok(CheckpointNote { note: self.checkpoint()?.text.clone() })
     }
 
     /// Returns the newest witnessed checkpoint, with the status of each witness.
@@ -205,7 +276,7 @@ impl Application {
         presenter: &ReasonPresenter,
     ) -> Result<views::Checkpoint, ApiError> {
         let checkpoint = self.checkpoint()?;
-        let health = self.checkpoints().health();
+        let health = self.witness_health();
         let entries = self.bus().log().head().position.get();
         let age_s = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         let cosigned_by = checkpoint.cosigners.iter().map(|cosigner| cosigner.name.to_string());
@@ -230,9 +301,7 @@ impl Application {
     /// Returns the witness policy: the witnesses, and how many must cosign a checkpoint (C2SP
     /// tlog-policy).
     pub fn witness_policy(&self) -> Result<String, ApiError> {
-        let policy = self
-            .checkpoints()
-            .policy()
+        let policy = Policy::current(self.bus())
             .map_err(|reason| ApiError::Unavailable(reason.to_string()))?;
         Ok(policy.text())
     }
@@ -272,7 +341,7 @@ impl Application {
     /// request, by `requested_path`.
     fn published_tile(&self, text: &str, requested_path: &str) -> Result<Tile, ApiError> {
         let tile = text.parse::<Tile>().map_err(|error| ApiError::Malformed(error.to_string()))?;
-        let size = self.checkpoints().published().map_or(0, |checkpoint| checkpoint.head.size);
+        let size = self.checkpoint().map_or(0, |checkpoint| checkpoint.head.size);
         let is_published = tile.leaves().is_some_and(|(_, end)| end <= size);
         let missing = || ApiError::NotFound { what: "tile", id: requested_path.to_owned() };
         if is_published { Ok(tile) } else { Err(missing()) }
@@ -312,8 +381,7 @@ impl Application {
             return Err(missing(position));
         }
         let last = positions.last().copied().unwrap_or_default();
-        let checkpoint = self.checkpoints().publish(last).await;
-        let checkpoint = checkpoint.map_err(|error| ApiError::Unavailable(error.to_string()))?;
+        let checkpoint = self.checkpoint_covering(last).await?;
         let mut receipts = Vec::new();
         for number in &positions {
             let position = Position::new(*number).ok_or_else(|| missing(number))?;

@@ -4,17 +4,19 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::{Display, Write as _},
     fs,
+    path::Path,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use strongroom_commands::signers::SignerStats;
+use strongroom_commands::signers::{SignerStats, Signers};
 use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::Proposal};
 use strongroom_rpc::Liquidity;
+use strongroom_service::clock;
 
-use super::{Application, Operation, operation::get, views};
+use super::{Application, Host, MirrorLink, MirrorState, Operation, operation::get, views};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
@@ -79,18 +81,26 @@ impl Application {
 
     /// Returns the statistics that the connected signers report about their hosts.
     pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerStats> {
-        self.0.parts.signers.stats()
+        self.custody().map(|custody| custody.signers.stats()).unwrap_or_default()
     }
 
     /// Renders all metrics in the Prometheus text format 0.0.4.
     pub fn metrics_text(&self) -> String {
         let mut text = MetricsText::default();
-        text.single("strongroom_active", 1);
         self.log_metrics(&mut text);
         self.request_metrics(&mut text);
-        self.node_metrics(&mut text);
-        self.signer_metrics(&mut text);
-        self.safety_metrics(&mut text);
+        match &self.0.parts.host {
+            Host::Custody(custody) => {
+                text.single("strongroom_active", 1);
+                let health = custody.checkpoints.health();
+                text.single("strongroom_checkpoint_rounds_total", health.counted);
+                text.single("strongroom_checkpoint_rounds_failed_total", health.failed);
+                self.node_metrics(&mut text);
+                self.signer_metrics(&custody.signers, &mut text);
+                self.safety_metrics(&custody.last_backup, &mut text);
+            }
+            Host::Mirror(link) => mirror_metrics(link, &mut text),
+        }
         self.job_metrics(&mut text);
         text.0
     }
@@ -98,7 +108,7 @@ impl Application {
     fn log_metrics(&self, text: &mut MetricsText) {
         text.single("strongroom_log_position", self.bus().log().head().position.get());
         text.single("strongroom_read_model_position", self.0.parts.projections.head().position);
-        let published = self.checkpoints().published();
+        let published = self.checkpoint().ok();
         let (size, age_s, cosignatures) = published.map_or((0, 0, 0), |checkpoint| {
             let age = checkpoint.since.elapsed().unwrap_or_default();
             (checkpoint.head.size, age.as_secs(), checkpoint.cosigners.len())
@@ -106,9 +116,6 @@ impl Application {
         text.single("strongroom_checkpoint_size", size);
         text.single("strongroom_checkpoint_age_seconds", age_s);
         text.single("strongroom_checkpoint_cosignatures", cosignatures);
-        let health = self.checkpoints().health();
-        text.single("strongroom_checkpoint_rounds_total", health.counted);
-        text.single("strongroom_checkpoint_rounds_failed_total", health.failed);
     }
 
     fn request_metrics(&self, text: &mut MetricsText) {
@@ -155,8 +162,7 @@ impl Application {
         own_nodes("strongroom_own_node_can_receive", |liquidity| liquidity.can_receive);
     }
 
-    fn signer_metrics(&self, text: &mut MetricsText) {
-        let signers = &self.0.parts.signers;
+    fn signer_metrics(&self, signers: &Signers, text: &mut MetricsText) {
         let away = signers.disconnected_signers();
         text.single("strongroom_signers_reached", signers.connected_signers().len());
         text.single("strongroom_signers_away", away.len());
@@ -185,7 +191,7 @@ impl Application {
 
     /// Writes the metrics for interruptions and backups. The age of the last backup is infinite if
     /// there is none.
-    fn safety_metrics(&self, text: &mut MetricsText) {
+    fn safety_metrics(&self, last_backup: &Path, text: &mut MetricsText) {
         let (everything, some): (Vec<_>, Vec<_>) = self
             .current_interruptions()
             .into_iter()
@@ -195,7 +201,14 @@ impl Application {
         let (overdue, missing) = self.backup_counts();
         text.single("strongroom_recovery_drills_overdue", overdue);
         text.single("strongroom_shares_without_backup", missing);
-        let backed_up_at = fs::metadata(&self.0.parts.last_backup).and_then(|file| file.modified());
+        let is_exposed = self.bus().read(|state| {
+            state.governance.in_force().is_ok_and(|governance| {
+                governance.is_approval_origin(&self.0.parts.origin)
+                    && governance.policy.confirmations.keys().any(|n| n.may_have_real_funds())
+            })
+        });
+        text.single("strongroom_approvals_exposed", u8::from(is_exposed));
+        let backed_up_at = fs::metadata(last_backup).and_then(|file| file.modified());
         let age = backed_up_at.map(|at| at.elapsed().unwrap_or_default().as_secs().to_string());
         text.single("strongroom_backup_age_seconds", age.as_deref().unwrap_or("+Inf"));
     }
@@ -222,6 +235,17 @@ impl Application {
         let alerts = self.0.parts.alerts.list();
         by_job("strongroom_alerts_open", alerts.iter().map(|alert| alert.job.as_str()).collect());
     }
+}
+
+/// Writes how current a mirror is. The staleness is infinite until it has a checkpoint.
+fn mirror_metrics(link: &MirrorLink, text: &mut MetricsText) {
+    let as_of = link.status.borrow().as_of;
+    let age_s = as_of.map(|at| clock::now().micros().saturating_sub(at.micros()) / 1_000_000);
+    let age_s = age_s.map(|seconds| seconds.to_string());
+    text.single("strongroom_mirror_staleness_seconds", age_s.as_deref().unwrap_or("+Inf"));
+    let state = link.state();
+    text.single("strongroom_mirror_stale", u8::from(state == MirrorState::Stale));
+    text.single("strongroom_mirror_halted", u8::from(state == MirrorState::Halted));
 }
 
 /// Metrics in Prometheus's text format. Those whose names end in `_total` are counters, and all

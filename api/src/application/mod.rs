@@ -21,12 +21,14 @@ mod interruptions;
 mod keys;
 mod log;
 mod metrics;
+mod mirror;
 mod objects;
 mod offline_sessions;
 mod operation;
 mod orders;
 pub mod outbox;
 mod paging;
+pub mod personal_data;
 mod presenter;
 mod proposals;
 mod quota;
@@ -54,6 +56,7 @@ pub use idempotency::IdempotentRequest;
 pub(crate) use input::{read_json, read_query_string};
 pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
+pub use mirror::{MirrorLink, MirrorState, MirrorStatus};
 pub(crate) use objects::{UNVERIFIED, unverified_fields};
 pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;
@@ -108,6 +111,8 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         keys::operations(),
         log::operations(),
         metrics::operations(),
+        mirror::operations(),
+        personal_data::operations(),
         reads::operations(),
         reserves::operations(),
         search::operations(),
@@ -144,8 +149,33 @@ struct Inner {
     quotas: DailyQuotas,
 }
 
-/// The dependencies of an [`Application`]. `services/server` opens and starts them.
+/// The process that serves the API, with the parts that only it has.
+pub enum Host {
+    /// The custody server, which executes commands.
+    Custody(CustodyParts),
+    /// A mirror, which forwards them.
+    Mirror(Arc<MirrorLink>),
+}
+
+/// The parts that only the custody server has.
+pub struct CustodyParts {
+    /// The connections to the signers.
+    pub signers: Signers,
+    /// The publisher of witnessed checkpoints.
+    pub checkpoints: Checkpoints,
+    /// The audit controls, or `None` if none are configured.
+    pub controls: Option<Controls>,
+    /// The file that `strongroom-server backup` writes when it has finished.
+    pub last_backup: PathBuf,
+    /// The directory into which `strongroom-server reserves export` writes each proof by default.
+    pub reserves_directory: PathBuf,
+}
+
+/// The dependencies of an [`Application`]. `services/server` or `services/mirror` opens and starts
+/// them.
 pub struct ApplicationParts {
+    /// The process that serves the API.
+    pub host: Host,
     /// Executes commands, and gives access to the state and the log.
     pub bus: Bus,
     /// The read models that serve queries.
@@ -160,22 +190,12 @@ pub struct ApplicationParts {
     pub alerts: AlertBoard,
     /// The handle to the background jobs, which reports their state reasons.
     pub worker: WorkerHandle,
-    /// The connections to the signers.
-    pub signers: Signers,
-    /// The publisher of witnessed checkpoints.
-    pub checkpoints: Checkpoints,
-    /// The blockchain nodes of all networks.
+    /// The blockchain nodes of all networks. A mirror has none.
     pub nodes: Arc<ChainNodes>,
     /// The result of the last reconciliation with each chain.
     pub last_comparison: LastComparison,
-    /// The audit controls, or `None` if none are configured.
-    pub controls: Option<Controls>,
     /// The state outside the log, such as users' names and webhook endpoints.
     pub state: ServerState,
-    /// The file that `strongroom-server backup` writes when it has finished.
-    pub last_backup: PathBuf,
-    /// The directory into which `strongroom-server reserves export` writes each proof by default.
-    pub reserves_directory: PathBuf,
     /// The console origin at which users approve proposals.
     pub origin: String,
 }
@@ -209,8 +229,12 @@ impl Application {
         &self.0.parts.worker
     }
 
-    fn checkpoints(&self) -> &Checkpoints {
-        &self.0.parts.checkpoints
+    /// Returns the parts that only the custody server has. Fails with "not found" on a mirror.
+    fn custody(&self) -> Result<&CustodyParts, ApiError> {
+        match &self.0.parts.host {
+            Host::Custody(parts) => Ok(parts),
+            Host::Mirror(_) => Err(mirror::not_mirrored()),
+        }
     }
 
     /// Returns the command bus.

@@ -150,12 +150,12 @@ impl Application {
         // If too few witnesses remain for the most demanding key, the signer can still use its
         // other keys. Every key needs an overlap of at least 1, which is a majority of the
         // witnesses.
-        if self.checkpoints().wait_until_witnessed(end, overlap).await.is_err() {
-            let covered = self.checkpoints().wait_until_witnessed(end, 1).await;
+        if self.custody()?.checkpoints.wait_until_witnessed(end, overlap).await.is_err() {
+            let covered = self.custody()?.checkpoints.wait_until_witnessed(end, 1).await;
             covered.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         }
         let after = medium.after.unwrap_or(last_read);
-        let mut checkpoints = self.checkpoints().for_medium(after);
+        let mut checkpoints = self.custody()?.checkpoints.for_medium(after);
         if medium.small.unwrap_or_default() {
             checkpoints = needed_checkpoints(&checkpoints, &approval_times);
         }
@@ -186,7 +186,7 @@ impl Application {
                 response,
             )
             .await?;
-        self.0.parts.signers.offline_session_recorded();
+        self.custody()?.signers.offline_session_recorded();
         Ok(recorded)
     }
 }

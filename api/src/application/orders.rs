@@ -4,31 +4,35 @@
 //! requests. This module covers all earlier ones, and tells a repetition from a conflict: a
 //! projection locates the log entry of the original, and the request is compared with that entry's
 //! command. While the projection is behind, new orders get 503.
+//!
+//! A refused order is *blocked*: a second command records it, which uses up its external ID. Until
+//! that entry exists, as after a crash in between, the order is undecided, and a retry decides it.
 
 use std::{iter, slice};
 
+use serde_json::json;
 use strongroom_api_types::{RequestTransaction, RequestedCall};
-use strongroom_commands::recorded;
+use strongroom_commands::{Request, recorded};
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Command, Date, ErrorCode, Event, Intent, RecordedEntry,
-    Refusal, State, Stream, TransferId,
+    AccountId, Actor, Amount, Asset, ClientId, Command, Date, Digest, ErrorCode, Event, Intent,
+    RecordedEntry, Refusal, State, Stream, TransferId,
     call::Function,
     policy::{decimal_places, parse_amount},
-    reasons::external_id_used_by_transfer,
-    transfer::TransferEvent,
+    reasons,
+    transfer::{Blocked, Refused, TransferEvent},
 };
 use strongroom_projections::{ACCOUNTS, Filter, PAGE_LIMIT, Page, Projection, TRANSFERS};
 use strongroom_store::Position;
 use tokio::time::Instant;
 
 use super::{ApiError, Application, CONSISTENT_WITHIN, Caller};
-use crate::reasons;
 
 /// A request for a withdrawal that the caller may make, with its amounts in base units.
 pub(super) struct WithdrawalOrder {
     pub(super) request: RequestTransaction,
-    /// `None` if the account doesn't exist, which `decide` refuses.
-    client: Option<ClientId>,
+    pub(super) client: ClientId,
+    /// The request's order date, or else today.
+    pub(super) date: Date,
     pub(super) amount: Amount,
     pub(super) max_fee: Option<Amount>,
 }
@@ -39,9 +43,37 @@ impl WithdrawalOrder {
         self.request.auto_sign == Some(false)
     }
 
-    /// Whether `intent` is what this order requests. The order date and the expiry don't count,
-    /// because their defaults change with time. Neither does a field that the order leaves to the
-    /// server.
+    /// Hashes what the order requests, apart from what identifies it and its expiry. A blocked
+    /// order's call and invoice are unvalidated, so the log has only this hash of them.
+    pub(super) fn fingerprint(&self) -> Digest {
+        let RequestTransaction {
+            wallet_id,
+            asset,
+            subtract_fee,
+            destination,
+            call,
+            priority,
+            fee_account_id,
+            ..
+        } = &self.request;
+        let call = call.as_ref().map(|call| (&call.function, Vec::from_iter(&call.values)));
+        let fields = json!([
+            wallet_id,
+            asset,
+            self.amount,
+            subtract_fee,
+            destination,
+            call,
+            self.max_fee,
+            priority,
+            fee_account_id,
+            self.is_deferred(),
+        ]);
+        Digest::tagged("strongroom/blocked-order/v1", &[&fields.to_string()])
+    }
+
+    /// Whether `intent` is what this order requests. A field that the order leaves to the server
+    /// doesn't count.
     fn matches(&self, intent: &Intent) -> bool {
         let request = &self.request;
         let is_payee =
@@ -50,7 +82,6 @@ impl WithdrawalOrder {
                     && payee.requested_payment.map(|(invoice, _)| invoice) == intent.request
             });
         is_payee
-            && request.account_id.is_none_or(|account| account == intent.account)
             && request.fee_account_id.is_none_or(|account| account == intent.fee_account)
             && self.max_fee.is_none_or(|max_fee| max_fee == intent.max_fee)
             && (request.wallet_id, request.asset) == (intent.wallet, intent.asset)
@@ -79,20 +110,26 @@ pub(super) struct OriginalWithdrawal {
 }
 
 impl OriginalWithdrawal {
-    /// Returns the outcome of the first request, which may be the policy's refusal.
+    /// Returns the outcome of the first request, which may be a refusal.
     pub(super) fn into_outcome(self) -> Result<TransferId, ApiError> {
         refusal_in(self.events).map_or(Ok(self.transfer), Err)
     }
 }
 
-/// Returns the policy's refusal of a transfer, if it is among an entry's events.
+/// Returns the refusal of a transfer, if it is among an entry's events.
 pub(super) fn refusal_in(events: Vec<(Stream, Event)>) -> Option<ApiError> {
     events.into_iter().find_map(|logged| {
-        let (Stream::Transfer(transfer), Event::Transfer(TransferEvent::Refused(refused))) = logged
+        let (
+            Stream::Transfer(transfer),
+            Event::Transfer(
+                TransferEvent::Refused(Refused { code, reason })
+                | TransferEvent::Blocked(Blocked { code, reason, .. }),
+            ),
+        ) = logged
         else {
             return None;
         };
-        let refusal = Refusal::new(refused.code, refused.reason);
+        let refusal = Refusal::new(code, reason);
         Some(ApiError::RefusedAndRecorded { refusal, transfer })
     })
 }
@@ -123,19 +160,19 @@ pub(super) fn index_mismatch() -> ApiError {
 const MAX_ORDER_AGE_DAYS: u64 = 5;
 
 impl Application {
-    /// Returns the date of a new order. `decide` refuses an old one only once the log has pruned
-    /// that time, so without this check an order would pass in a young deployment, and fail a week
-    /// later.
-    pub(super) fn order_date(&self, requested: Option<Date>) -> Result<Date, ApiError> {
-        let today = Date::from_timestamp(self.bus().now());
-        let (date, oldest) = (requested.unwrap_or(today), today.minus(MAX_ORDER_AGE_DAYS));
-        // A caller whose clock is slightly ahead may already be in the next day. `decide` judges
-        // that.
-        if (oldest..=today.plus(1)).contains(&date) {
-            return Ok(date);
+    /// Returns the requested order date, or else today.
+    pub(super) fn order_date(&self, requested: Option<Date>) -> Date {
+        requested.unwrap_or_else(|| Date::from_timestamp(self.bus().now()))
+    }
+
+    /// Refuses an old date for a new order. `decide` does so only once the log has pruned that time,
+    /// so without this check an order would pass in a young deployment, and fail a week later.
+    pub(super) fn check_order_date(&self, date: Date) -> Result<(), Refusal> {
+        if date < self.order_date(None).minus(MAX_ORDER_AGE_DAYS) {
+            let reason = reasons::order_date_too_old(MAX_ORDER_AGE_DAYS);
+            return Err(Refusal::new(ErrorCode::IdDate, reason));
         }
-        let problem = format!("expected a day from {oldest} to {today}, in UTC");
-        Err(ApiError::invalid_field("order_date", problem))
+        Ok(())
     }
 
     /// Checks that the caller may act for the paying client, and converts the amounts.
@@ -154,22 +191,22 @@ impl Application {
         let native = request.asset.network().native_asset();
         let max_fee = (request.max_fee, request.max_fee_decimal.as_deref());
         let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
-        Ok(WithdrawalOrder { request, client, amount, max_fee })
+        let date = self.order_date(request.order_date);
+        Ok(WithdrawalOrder { request, client, date, amount, max_fee })
     }
 
     fn paying_client(
         &self,
         caller: &Caller,
         request: &RequestTransaction,
-    ) -> Result<Option<ClientId>, ApiError> {
+    ) -> Result<ClientId, ApiError> {
         if let Some(account) = request.account_id {
             self.require_account(caller, account)?;
+            // Not `malformed`, which promises that the order can never be paid.
             let owner = self.client_of(account);
-            if request.client_id.is_some_and(|client| Some(client) != owner) {
-                let problem = "not an account of `client_id`. Send only one of the two fields";
-                return Err(ApiError::invalid_field("account_id", problem));
-            }
-            return Ok(owner);
+            return owner
+                .filter(|owner| request.client_id.is_none_or(|client| client == *owner))
+                .ok_or_else(|| ApiError::NotFound { what: "account", id: account.to_string() });
         }
         let Some(client) = request.client_id else {
             return Err(ApiError::invalid_field(
@@ -178,7 +215,7 @@ impl Application {
             ));
         };
         self.require_known_client(caller, client)?;
-        Ok(Some(client))
+        Ok(client)
     }
 
     /// Returns the account that the order names, or else its client's only one in the asset.
@@ -190,15 +227,13 @@ impl Application {
             return Ok(account);
         }
         let asset = order.request.asset;
+        let mut filter = Filter::equals("client", order.client);
+        filter.cells.push(("asset", asset.to_string().into()));
+        let page = Page::oldest(PAGE_LIMIT);
+        let (rows, _) = self.read(move |view| view.page(&ACCOUNTS, &filter, page)).await?;
         let mut accounts: Vec<AccountId> = Vec::new();
-        if let Some(client) = order.client {
-            let mut filter = Filter::equals("client", client);
-            filter.cells.push(("asset", asset.to_string().into()));
-            let page = Page::oldest(PAGE_LIMIT);
-            let (rows, _) = self.read(move |view| view.page(&ACCOUNTS, &filter, page)).await?;
-            for row in rows {
-                accounts.push(self.stop_if_corrupt(row.read("account"))?);
-            }
+        for row in rows {
+            accounts.push(self.stop_if_corrupt(row.read("account"))?);
         }
         // An account that contains a held deposit pays only if the order names it.
         self.bus().read(|state| {
@@ -221,48 +256,75 @@ impl Application {
         &self,
         order: &WithdrawalOrder,
     ) -> Result<Option<OriginalWithdrawal>, ApiError> {
-        let Some(client) = order.client else { return Ok(None) };
-        let mut filter = Filter::equals("external_id", order.request.external_id.as_str());
-        filter.cells.push(("client", client.to_string().into()));
-        let Some(entry) = self.first_entry(&TRANSFERS, filter).await? else { return Ok(None) };
-        let was_deferred = matches!(entry.command, Command::RequestDeferredTransfer { .. });
-        let (Command::RequestTransfer { intent, .. }
-        | Command::RequestDeferredTransfer { intent, .. }) = &entry.command
-        else {
+        let request = &order.request;
+        let mut filter = Filter::equals("external_id", request.external_id.as_str());
+        filter.cells.push(("client", order.client.to_string().into()));
+        let found = self.order_entry(&TRANSFERS, filter, request.order_date).await?;
+        let Some((entry, is_same_date)) = found else { return Ok(None) };
+        let (intent, is_same) = if let Command::RequestTransfer { intent, .. } = &entry.command {
+            (intent, order.matches(intent) && !order.is_deferred())
+        } else if let Command::RequestDeferredTransfer { intent, .. } = &entry.command {
+            (intent, order.matches(intent) && order.is_deferred())
+        } else if let Command::BlockTransfer(blocked) = &entry.command {
+            (&blocked.intent, blocked.fingerprint == order.fingerprint())
+        } else {
             return self.stop_if_corrupt(Err(index_mismatch()));
         };
         let transfer = intent.transfer;
-        if !order.matches(intent) || order.is_deferred() != was_deferred {
-            let reason = external_id_used_by_transfer(transfer);
+        let is_same_account = request.account_id.is_none_or(|account| account == intent.account);
+        if !(is_same && is_same_date && is_same_account) {
+            let reason = reasons::external_id_used_by_transfer(transfer);
             let refusal = Refusal::new(ErrorCode::ExternalIdConflict, reason);
             return Err(ApiError::RefusedAndRecorded { refusal, transfer });
         }
         Ok(Some(OriginalWithdrawal { transfer, max_fee: intent.max_fee, events: entry.events }))
     }
 
-    /// Returns whether a concurrent request may have caused an order's refusal, by taking its
-    /// external ID or its funds. If so, first waits until the index has that request, whose entry
-    /// may not even be durable yet.
-    pub(super) async fn lost_race(&self, failure: Option<&ApiError>) -> Result<bool, ApiError> {
-        if !matches!(failure, Some(ApiError::Refused(_))) {
-            return Ok(false);
-        }
+    /// Waits until the index has every order that was decided so far, whose entry may not even be
+    /// durable yet. Such an order may have caused a refusal, by taking the external ID or the funds.
+    pub(super) async fn catch_up_on_orders(&self) -> Result<(), ApiError> {
         let head = self.bus().read(|state| state.head.position.get());
         let deadline = Instant::now() + CONSISTENT_WITHIN;
         self.0.parts.projections.wait_for(head, deadline).await?;
-        Ok(true)
+        Ok(())
     }
 
-    /// Reads the entry that created the first row that `filter` selects.
-    pub(super) async fn first_entry(
+    /// Executes a command that blocks an order. `is_counted` is whether the order's own command
+    /// has already counted against the caller's quota.
+    ///
+    /// It needs no idempotency key, because `decide` accepts each external ID once.
+    pub(super) async fn block(
+        &self,
+        caller: &Caller,
+        command: Command,
+        is_counted: bool,
+    ) -> Result<(), ApiError> {
+        if !is_counted {
+            self.0.quotas.take(caller, &command)?;
+        }
+        let request = Request::new(command, Actor::User(caller.user));
+        self.stop_if_corrupt(self.bus().execute(request).await).map(drop)
+    }
+
+    /// Reads the entry of the order with the external ID that `filter` selects, and returns whether
+    /// it is the one of `date`.
+    ///
+    /// A compromised server can log an external ID again after a week, or first under another date.
+    /// Such a decoy must never stand in for the order, because its refusal would cause a refund.
+    /// Without a date, only an external ID that the log has once identifies an order.
+    pub(super) async fn order_entry(
         &self,
         projection: &'static Projection,
         filter: Filter,
-    ) -> Result<Option<RecordedEntry>, ApiError> {
-        let (rows, _) =
-            self.read(move |view| view.page(projection, &filter, Page::oldest(1))).await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        self.entry_at(Some(row.position())).await.map(Some)
+        date: Option<Date>,
+    ) -> Result<Option<(RecordedEntry, bool)>, ApiError> {
+        let page = Page::oldest(PAGE_LIMIT);
+        let (rows, _) = self.read(move |view| view.page(projection, &filter, page)).await?;
+        let own = rows.iter().find(|row| {
+            date.map_or(rows.len() == 1, |date| row.text("order_date") == date.to_string())
+        });
+        let Some(row) = own.or(rows.first()) else { return Ok(None) };
+        Ok(Some((self.entry_at(Some(row.position())).await?, own.is_some())))
     }
 
     /// Reads an entry that the log must have.

@@ -114,7 +114,7 @@ impl Application {
             self.check_new_tokens(policy).await?;
         }
         if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {
-            self.0.parts.signers.check_protocol_version(protocol_version)?;
+            self.custody()?.signers.check_protocol_version(protocol_version)?;
         }
         if let Subject::HoldDeposit(hold_deposit) = &mut subject {
             let address =

@@ -7,7 +7,10 @@ use std::{num::NonZeroU32, time::Duration};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use serde::Serialize;
 use strongroom_credentials::ApiTokenId;
-use strongroom_domain::{Command, UserId, proposal::Subject};
+use strongroom_domain::{
+    Command, UserId,
+    proposal::{Blocked, Subject},
+};
 
 use super::{ApiError, Caller};
 use crate::{caller::Credential, config::Limits};
@@ -47,8 +50,17 @@ impl DailyQuotas {
     /// refused.
     pub(super) fn take(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
         let Some(count) = NonZeroU32::new(created(command)) else { return Ok(()) };
-        let quota = if caller.clients.is_some() { &self.some_clients } else { &self.all_clients };
-        quota.take(caller, count, matches!(command, Command::Freeze(_)))
+        self.for_caller(caller).take(caller, count, matches!(command, Command::Freeze(_)))
+    }
+
+    /// Counts a request that a mirror forwards. The custody server sees only the mirror's
+    /// credential, so it can't tell the mirror's callers apart.
+    pub(super) fn take_forwarded(&self, caller: &Caller) -> Result<(), ApiError> {
+        self.for_caller(caller).take(caller, NonZeroU32::MIN, false)
+    }
+
+    const fn for_caller(&self, caller: &Caller) -> &DailyQuota {
+        if caller.clients.is_some() { &self.some_clients } else { &self.all_clients }
     }
 }
 
@@ -93,7 +105,9 @@ fn created(command: &Command) -> u32 {
     {
         return kibibytes(policy);
     }
-    if let Command::Propose { subject: Subject::BookTransfer(book_transfer), .. } = command {
+    if let Command::Propose { subject: Subject::BookTransfer(book_transfer), .. }
+    | Command::BlockBookTransfer(Blocked { order: book_transfer, .. }) = command
+    {
         return kibibytes(book_transfer);
     }
     let creates = matches!(
@@ -107,6 +121,7 @@ fn created(command: &Command) -> u32 {
             | Command::ChangeLabel { .. }
             | Command::RequestTransfer { .. }
             | Command::RequestDeferredTransfer { .. }
+            | Command::BlockTransfer(_)
             | Command::SpeedUpTransfer { .. }
             | Command::RequestInternalTransfer(_)
             | Command::Propose { .. }

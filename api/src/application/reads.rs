@@ -209,11 +209,7 @@ impl Application {
 
     /// Reads a transfer, if the caller may see it.
     pub(super) async fn transfer(&self, caller: &Caller, id: TransferId) -> Result<Row, ApiError> {
-        let row = self.row(caller, &TRANSFERS, id).await?;
-        let account = self.stop_if_corrupt(row.read("account"))?;
-        let missing = || ApiError::NotFound { what: "transaction", id: id.to_string() };
-        Self::require_client(caller, self.client_of(account), missing)?;
-        Ok(row)
+        self.row(caller, &TRANSFERS, id).await
     }
 
     /// Returns the sums of all debits and credits of every asset.

@@ -120,7 +120,7 @@ impl Application {
         let row =
             rows.first().ok_or_else(|| ApiError::Missing(reasons::reserves_proof_not_sealed()))?;
         let epoch: u32 = self.stop_if_corrupt(row.read("epoch"))?;
-        let directory = self.0.parts.reserves_directory.join(epoch.to_string());
+        let directory = self.custody()?.reserves_directory.join(epoch.to_string());
         // An export writes the receipt last.
         let receipt = read_exported(directory.join("public/epoch.receipt")).await?;
         let receipt = receipt

@@ -71,14 +71,14 @@ impl Application {
         let _turn = self.0.deriving.lock().await;
         let (omnibus, requested) = self.bus().read(|state| plan(state, wallet, &request))?;
         if let Some(omnibus) = omnibus {
-            self.mirror(&caller, idempotency.clone().part("omnibus"), omnibus).await?;
+            self.derive_mirrored(&caller, idempotency.clone().part("omnibus"), omnibus).await?;
         }
-        let address = self.mirror(&caller, idempotency, requested).await?;
+        let address = self.derive_mirrored(&caller, idempotency, requested).await?;
         let row = self.written_address(&caller, wallet, &address).await?;
         Ok(objects::Address(self.row_to_json(&ADDRESSES, row)))
     }
 
-    async fn mirror(
+    async fn derive_mirrored(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,

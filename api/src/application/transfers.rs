@@ -1,6 +1,6 @@
-//! Requesting and canceling transfers, and recovering those that are stuck. If the policy denies a
-//! transfer, the log records the refusal. A request that is rejected before that, such as for an
-//! invalid address, leaves no entry.
+//! Requesting and canceling transfers, and recovering those that are stuck. The log records every
+//! refused order as blocked (`orders.rs`). A malformed request, such as one with an invalid address,
+//! leaves no entry.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -11,11 +11,14 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     AccountId, Actor, AddressPath, Amount, Asset, Command, ErrorCode, Event, Intent, ProposalId,
-    Refusal, State, Stream, TransferId, UserId, decide,
+    Reason, Refusal, State, Stream, TransferId, UserId, decide,
     governance::Role,
-    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
-    reasons::transfer_cancel_requires_initiator,
-    transfer::TransferEvent,
+    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
+    reasons::{
+        amount_below_relay_minimum, amount_differs_from_invoice, call_target_not_deployed,
+        call_values_invalid, transfer_cancel_requires_initiator, wallet_not_found,
+    },
+    transfer::{Blocked, Refused, TransferEvent},
     wallet::OutPoint,
 };
 use strongroom_projections::{Row, TRANSFERS};
@@ -25,7 +28,7 @@ use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, Operation, calls,
     objects,
     operation::{post, post_without_body},
-    orders::{WithdrawalOrder, read_amount, refusal_in},
+    orders::{OriginalWithdrawal, WithdrawalOrder, read_amount, refusal_in},
     parse_response, views,
 };
 use crate::{
@@ -40,7 +43,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .published_as("create_transaction")
             .says(
                 "Creates a withdrawal or a contract call.",
-                "If the policy forbids it, the response names the rule. If not, users can approve \
+                "If a rule refuses it, it is recorded as `blocked`, which uses up its `external_id`, and \
+                 the error has `blocked: true`. If not, users can approve \
                  the transfer. Signers sign it when enough users have done so. If the client has used \
                  the `external_id`, an identical request returns the original, and a different one is \
                  refused with the code `external_id_conflict`.",
@@ -126,13 +130,17 @@ fn recovery_operations() -> [Operation; 2] {
 }
 
 impl Application {
-    /// Builds the part of the intent that needs neither the policy nor a node.
-    /// [`Self::complete_intent`] adds the rest.
-    async fn intent(&self, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
+    /// Builds the part of the intent that needs neither the policy nor a node, and returns it with
+    /// the invoice's amount, if there is one. Fails only for an order that can't be blocked either.
+    fn draft_intent(
+        &self,
+        order: &WithdrawalOrder,
+        account: AccountId,
+    ) -> Result<(Intent, Option<Amount>), ApiError> {
         let request = &order.request;
-        let account = self.paying_account(order).await?;
         let network = self.bus().read(|state| state.network_of(request.wallet_id));
-        let network = network.unwrap_or_else(|| request.asset.network());
+        let network =
+            network.ok_or_else(|| Refusal::new(ErrorCode::WalletState, wallet_not_found()))?;
         // Otherwise the destination would be blamed for being on the wrong network.
         if !network.holds(request.asset) {
             let problem = format!("this wallet is on {network}, so it can't pay {}", request.asset);
@@ -140,22 +148,10 @@ impl Application {
         }
         let payable = strongroom_chains::payable(network, &request.destination)
             .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
-        if let Some((_, amount)) = payable
-            .requested_payment
-            .as_ref()
-            .filter(|(_, invoice_amount)| *invoice_amount != order.amount)
-        {
-            let asset = network.native_asset();
-            let reason = reasons::amount_differs_from_invoice(
-                asset.amount(*amount),
-                asset.amount(order.amount),
-            );
-            return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
-        }
+        let (invoice, invoiced) = payable.requested_payment.unzip();
         let fee_account = self.bus().read(|state| fee_account(state, request, account));
-        let order_date = self.order_date(request.order_date)?;
-        let transfer = TransferId::for_order(account, &request.external_id, order_date);
-        Ok(Intent {
+        let transfer = TransferId::for_order(account, &request.external_id, order.date);
+        let intent = Intent {
             transfer,
             account,
             wallet: request.wallet_id,
@@ -164,24 +160,28 @@ impl Application {
             amount: order.amount,
             subtract_fee: request.subtract_fee,
             destination: payable.to,
-            request: payable.requested_payment.map(|(request, _)| request),
+            request: invoice,
             call: None,
             to_contract: false,
             priority: request.priority,
             external_id: Some(request.external_id.clone()),
             fee_account,
             max_fee: order.max_fee.unwrap_or_default(),
-        })
+        };
+        Ok((intent, invoiced))
     }
 
-    /// Resolves the function of a call, queries the node for whether the destination is a contract,
-    /// and chooses a max fee if the caller gave none.
-    async fn complete_intent(
-        &self,
-        caller: &Caller,
-        order: &WithdrawalOrder,
-        mut intent: Intent,
-    ) -> Result<Intent, ApiError> {
+    /// Builds the intent of a new order. Resolves the function of a call, queries the node for
+    /// whether the destination is a contract, and chooses a max fee if the caller gave none.
+    async fn intent(&self, caller: &Caller, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
+        let (mut intent, invoiced) = self.draft_intent(order, self.paying_account(order).await?)?;
+        self.check_order_date(order.date)?;
+        if let Some(invoiced) = invoiced.filter(|invoiced| *invoiced != order.amount) {
+            let asset = intent.network.native_asset();
+            let reason =
+                amount_differs_from_invoice(asset.amount(invoiced), asset.amount(order.amount));
+            return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
+        }
         let call = self.bus().read(|state| {
             calls::complete(state, order.request.call.as_ref(), intent.asset, &intent.destination)
         })?;
@@ -194,7 +194,7 @@ impl Application {
         intent.to_contract = pays_contract(nodes, &intent).await?;
         // Such a call would succeed, and its funds would be lost.
         if intent.call.is_some() && !intent.to_contract {
-            let reason = reasons::call_target_not_deployed(&intent.destination);
+            let reason = call_target_not_deployed(&intent.destination);
             return Err(Refusal::new(ErrorCode::DestinationRejects, reason).into());
         }
         Ok(intent)
@@ -234,9 +234,13 @@ impl Application {
                 let mut row = Row::from_json(&json!({ "decision": requested.decision }));
                 presenter.render_row(&TRANSFERS, &mut row);
                 preview.decision = row.0.remove("decision");
-            } else if let Event::Transfer(TransferEvent::Refused(refused)) = event {
-                preview.code = Some(refused.code.id().to_owned());
-                preview.reason = Some(presenter.view(&refused.reason));
+            } else if let Event::Transfer(
+                TransferEvent::Refused(Refused { code, reason })
+                | TransferEvent::Blocked(Blocked { code, reason, .. }),
+            ) = event
+            {
+                preview.code = Some(code.id().to_owned());
+                preview.reason = Some(presenter.view(&reason));
             }
         }
         Ok(preview)
@@ -248,8 +252,7 @@ impl Application {
         caller: &Caller,
         order: &WithdrawalOrder,
     ) -> Result<(Amount, FeeEstimate, Vec<(Stream, Event)>), ApiError> {
-        let draft = self.intent(order).await?;
-        let intent = self.complete_intent(caller, order, draft).await?;
+        let intent = self.intent(caller, order).await?;
         let max_fee = intent.max_fee;
         let command = self.request_command(caller, order, intent);
         let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
@@ -269,27 +272,87 @@ impl Application {
         }
     }
 
-    /// Places a withdrawal order. If the policy denies it, the log records the refusal.
+    /// Returns the event that records `refusal` of an order.
+    pub(super) async fn blocked_withdrawal(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+        Refusal { code, reason }: Refusal,
+    ) -> Result<Blocked, ApiError> {
+        let account = match self.paying_account(order).await {
+            Err(ApiError::Refused(_)) => AccountId::derive(order.client, order.request.asset),
+            account => account?,
+        };
+        let (intent, _) = self.draft_intent(order, account)?;
+        Ok(Blocked {
+            intent: Intent { request: None, ..intent },
+            is_call: order.request.call.is_some(),
+            fingerprint: order.fingerprint(),
+            initiator: caller.user,
+            client: order.client,
+            code,
+            reason: without_callers_text(reason),
+        })
+    }
+
+    /// Places a withdrawal order, or blocks it if it is refused.
     async fn request_transfer(
         self,
         call: Call<RequestTransaction>,
     ) -> Result<objects::Transaction, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let order = self.withdrawal_order(&caller, request)?;
-        let mut result = self.place_order(&caller, idempotency, &order).await;
-        if self.lost_race(result.as_ref().err()).await?
-            && let Some(original) = self.original_withdrawal(&order).await?
-        {
-            result = original.into_outcome();
-        }
-        self.written(&caller, result?).await
+        let mut is_counted = false;
+        let transfer = match self.place_order(&caller, idempotency, &order, &mut is_counted).await {
+            Err(ApiError::Refused(refusal)) => {
+                self.block_withdrawal(&caller, &order, refusal, is_counted).await?
+            }
+            placed => placed?,
+        };
+        self.written(&caller, transfer).await
     }
 
+    /// Returns the outcome that the log has for an order, counting the entries decided so far.
+    pub(super) async fn logged_withdrawal(
+        &self,
+        order: &WithdrawalOrder,
+    ) -> Result<Option<TransferId>, ApiError> {
+        self.catch_up_on_orders().await?;
+        self.original_withdrawal(order).await?.map(OriginalWithdrawal::into_outcome).transpose()
+    }
+
+    /// Blocks a refused order, and fails with the refusal. If another request has decided the order
+    /// in the meantime, returns its outcome instead.
+    async fn block_withdrawal(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+        refusal: Refusal,
+        is_counted: bool,
+    ) -> Result<TransferId, ApiError> {
+        // A refusal that was stored under an idempotency key can be older than what `decide`
+        // remembers.
+        if let Some(transfer) = self.logged_withdrawal(order).await? {
+            return Ok(transfer);
+        }
+        let blocked = self.blocked_withdrawal(caller, order, refusal.clone()).await?;
+        let transfer = blocked.intent.transfer;
+        match self.block(caller, Command::BlockTransfer(blocked), is_counted).await {
+            Ok(()) => Err(ApiError::RefusedAndRecorded { refusal, transfer }),
+            Err(failure @ ApiError::Refused(_)) => {
+                self.logged_withdrawal(order).await?.ok_or(failure)
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Requests the order's transfer. Sets `is_counted` once that counts against the caller's quota.
     async fn place_order(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
         order: &WithdrawalOrder,
+        is_counted: &mut bool,
     ) -> Result<TransferId, ApiError> {
         // A repeated request gets its first outcome, so neither the index nor the node is queried.
         let stored = self.bus().stored_outcome(&idempotency.clone().into_key(caller)).await?;
@@ -298,11 +361,11 @@ impl Application {
         } else if let Some(original) = self.original_withdrawal(order).await? {
             return original.into_outcome();
         } else {
-            let draft = self.intent(order).await?;
-            let intent = self.complete_intent(caller, order, draft).await?;
+            let intent = self.intent(caller, order).await?;
             let transfer = intent.transfer;
             let command = self.request_command(caller, order, intent);
             check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
+            *is_counted = true;
             self.execute(caller, idempotency, command, json!(transfer)).await?
         };
         if outcome.has("transfer.refused")
@@ -397,6 +460,12 @@ fn fee_account(state: &State, request: &RequestTransaction, account: AccountId) 
         .unwrap_or(account)
 }
 
+/// Replaces a reason that quotes a call's names or values, which the log could never erase.
+fn without_callers_text(reason: Reason) -> Reason {
+    let quotes_caller = matches!(reason.code(), "call_value_unknown" | "call_value_invalid");
+    if quotes_caller { call_values_invalid() } else { reason }
+}
+
 /// Refuses payments that nodes don't relay, because they would wait forever.
 fn check_relayed(intent: &Intent) -> Result<(), ApiError> {
     let min = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
@@ -404,10 +473,8 @@ fn check_relayed(intent: &Intent) -> Result<(), ApiError> {
     let arrives = intent.amount_after_fee(intent.max_fee)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < min && !arrives.is_zero() {
-        let reason = reasons::amount_below_relay_minimum(
-            intent.asset.amount(arrives),
-            intent.asset.amount(min),
-        );
+        let reason =
+            amount_below_relay_minimum(intent.asset.amount(arrives), intent.asset.amount(min));
         return Err(Refusal::new(ErrorCode::AmountDust, reason).into());
     }
     Ok(())
@@ -457,11 +524,23 @@ impl From<ExcludedBy> for ForeignTransaction {
 /// The recovery action to propose to the transfer's approvers.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct ProposeRecoveryAction {
+pub(super) struct ProposeRecoveryAction {
     /// What to do: an object with `raise_max_fee` or `cancel_on_chain`.
     action: RecoveryAction,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
+}
+
+impl ProposeRecoveryAction {
+    /// Returns what the approvers of `transfer` vote on.
+    pub(super) fn subject(self, transfer: TransferId) -> Subject {
+        match self.action {
+            RecoveryAction::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
+            RecoveryAction::CancelOnChain { excluded_by } => {
+                CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
+            }
+        }
+    }
 }
 
 /// The options for speeding up a transfer.
@@ -518,13 +597,9 @@ impl Application {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;
-        let subject = match request.action {
-            RecoveryAction::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
-            RecoveryAction::CancelOnChain { excluded_by } => {
-                CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
-            }
-        };
-        let proposal = self.propose(&caller, idempotency, subject, request.expires_in_s).await?;
+        let expires_in_s = request.expires_in_s;
+        let subject = request.subject(transfer);
+        let proposal = self.propose(&caller, idempotency, subject, expires_in_s).await?;
         self.written(&caller, proposal).await
     }
 }

@@ -19,7 +19,7 @@ use strongroom_domain::{
     transfer::{InternalRequested, InternalTransfer},
     wallet::{AddressDerived, PlannedWallet, Tier},
 };
-use strongroom_projections::{ADDRESS, ADDRESSES, Filter, Page, Row, WALLETS};
+use strongroom_projections::{ADDRESS, ADDRESSES, Filter, Page, Row, Sides, WALLETS};
 use strongroom_rpc::Liquidity;
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -203,8 +203,8 @@ impl Application {
         let tokens = self.bus().read(State::tokens);
         let balance = |holding: &Row| {
             let asset = holding.read("asset")?;
-            let custody = Row::from_json(holding.get("custody"));
-            let amount = custody.read::<Amount>("debits")?.saturating_sub(custody.read("credits")?);
+            let custody: Sides = holding.read("custody")?;
+            let amount = custody.debits.saturating_sub(custody.credits);
             let amount_decimal = tokens.decimals(asset).map(|places| amount.with_decimals(places));
             let wallet_id = wallet.0;
             Ok(WalletBalance { object: "wallet_balance", wallet_id, asset, amount, amount_decimal })

@@ -37,8 +37,8 @@ macro_rules! readers_and {
 /// can't see funds.
 pub const READERS: &[Role] = readers_and![];
 
-/// The roles that may follow the log: the [`READERS`], and observers.
-pub const LOG_READERS: &[Role] = readers_and![Role::Observer];
+/// The roles that may follow the log: the [`READERS`], observers, and mirrors that relay votes.
+pub const LOG_READERS: &[Role] = readers_and![Role::Observer, Role::Relay];
 
 /// The roles that may read the names of users. Observers are excluded, because third parties
 /// operate them.

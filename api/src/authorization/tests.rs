@@ -291,6 +291,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "read_event",
         "read_events",
         "read_me",
+        "read_mirror_status",
         "read_postings",
         "read_reserves_proof",
         "read_transfer",

@@ -7,11 +7,11 @@ mod operation;
 mod schema;
 mod subscription;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-pub use async_graphql::dynamic::SchemaError;
 use async_graphql::{
-    Error, ErrorExtensions as _, SDLExportOptions, Value as GraphqlValue, dynamic::Schema,
+    Error, ErrorExtensions as _, SDLExportOptions, Value as GraphqlValue,
+    dynamic::{Schema, SchemaError},
 };
 use async_graphql_axum::{GraphQLProtocol, GraphQLWebSocket};
 use axum::{
@@ -32,10 +32,15 @@ use crate::{
     sign_in::{Peer, SignIn},
 };
 
+/// A schema that is generated on first use. With the OpenAPI document, it takes megabytes, which a
+/// process that serves only REST doesn't need.
+type LazySchema = LazyLock<Built, Box<dyn FnOnce() -> Built + Send>>;
+type Built = Result<Schema, SchemaError>;
+
 /// The state of the two GraphQL routes: the schema, and the limits on WebSockets.
 #[derive(Clone)]
 pub struct Graph {
-    schema: Schema,
+    schema: Arc<LazySchema>,
     sign_in: Arc<SignIn>,
     rates: Arc<RateLimits>,
     /// Limits the subscriptions of authenticated callers.
@@ -45,13 +50,15 @@ pub struct Graph {
 }
 
 /// The fields of a problem document that a GraphQL error has in its `extensions`.
-const EXTENSIONS: [&str; 8] = [
+const EXTENSIONS: [&str; 10] = [
     "type",
     "status",
     "code",
     "reason_code",
     "params",
     "request_id",
+    "blocked",
+    "unverified",
     "transaction_id",
     "book_transfer_id",
 ];
@@ -59,24 +66,40 @@ const EXTENSIONS: [&str; 8] = [
 /// The maximum number of connections that have sent no token yet.
 const STRANGERS: usize = 256;
 
-/// Generates the schema. Its fields call the routes of `router`.
-pub fn graph(shared: &Shared, limits: &Limits, router: &Router) -> Result<Graph, SchemaError> {
-    let (schema, lists) = schema::schema(document(), router);
-    let breadth = Breadth { complexity: limits.graphql_complexity, lists: lists.into() };
-    let schema = schema
-        .data(shared.application.clone())
-        .data(Arc::clone(&shared.sign_in))
-        .limit_depth(limits.graphql_depth)
-        // Directives are cheap to repeat, but expensive to check.
-        .limit_directives(16)
-        .extension(breadth)
-        .finish()?;
+/// Creates the state of the GraphQL routes. The schema's fields call the routes of `router`.
+pub fn graph(
+    shared: &Shared,
+    limits: &Limits,
+    router: impl FnOnce() -> Router + Send + 'static,
+) -> Graph {
+    let (application, sign_in) = (shared.application.clone(), Arc::clone(&shared.sign_in));
+    let (complexity, depth) = (limits.graphql_complexity, limits.graphql_depth);
+    let schema: Arc<LazySchema> = Arc::new(LazyLock::new(Box::new(move || {
+        let (schema, lists) = schema::schema(document(), &router());
+        schema
+            .data(application)
+            .data(sign_in)
+            .limit_depth(depth)
+            // Directives are cheap to repeat, but expensive to check.
+            .limit_directives(16)
+            .extension(Breadth { complexity, lists: lists.into() })
+            .finish()
+    })));
     let full = "too many subscriptions are open";
     let limiter = ConcurrencyLimiter::new(limits.subscriptions, full);
     let strangers = ConcurrencyLimiter::new(STRANGERS, full);
     let sign_in = Arc::clone(&shared.sign_in);
     let rates = Arc::clone(&shared.rates);
-    Ok(Graph { schema, sign_in, rates, limiter, strangers })
+    Graph { schema, sign_in, rates, limiter, strangers }
+}
+
+impl Graph {
+    /// Returns the schema. An error is a bug, because it is generated from the OpenAPI document.
+    fn schema(&self) -> Result<&Schema, ApiError> {
+        let invalid =
+            |error| ApiError::Unavailable(format!("the GraphQL schema is invalid: {error}"));
+        LazyLock::force(&*self.schema).as_ref().map_err(invalid)
+    }
 }
 
 /// Returns the schema in GraphQL's schema definition language (SDL).
@@ -93,7 +116,7 @@ pub async fn query(
     request: Request,
 ) -> Result<Response, Problem> {
     let request: async_graphql::Request = json(request).await?;
-    let response = graph.schema.execute(request.data(caller)).await;
+    let response = graph.schema()?.execute(request.data(caller)).await;
     Ok(Json(response).into_response())
 }
 

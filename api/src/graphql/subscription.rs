@@ -80,6 +80,8 @@ fn authorize(
         async move {
             let caller = sign_in.by_token(&presented).await?;
             application.authorization().require(&caller, operation)?;
+            // Otherwise a stale mirror would look like an idle log.
+            application.admit(operation)?;
             Ok(caller)
         }
         .boxed()
@@ -197,8 +199,8 @@ impl Connection {
 
 impl Executor for Connection {
     async fn execute(&self, request: Request) -> Response {
-        match self.admit().await {
-            Ok((caller, _, _stream)) => self.0.graph.schema.execute(request.data(caller)).await,
+        match self.admit().await.and_then(|admitted| Ok((admitted, self.0.graph.schema()?))) {
+            Ok(((caller, _, _stream), schema)) => schema.execute(request.data(caller)).await,
             Err(failure) => refused(&failure),
         }
     }
@@ -210,12 +212,13 @@ impl Executor for Connection {
     ) -> BoxStream<'static, Response> {
         let connection = self.clone();
         let responses = async move {
-            let (caller, token, permit) = match connection.admit().await {
+            let admitted = connection.admit().await;
+            let admitted = admitted.and_then(|parts| Ok((parts, connection.0.graph.schema()?)));
+            let ((caller, token, permit), schema) = match admitted {
                 Ok(admitted) => admitted,
                 Err(failure) => return stream::iter([refused(&failure)]).boxed(),
             };
-            let responses =
-                connection.0.graph.schema.execute_stream(request.data(caller).data(token));
+            let responses = schema.execute_stream(request.data(caller).data(token));
             // The permit is dropped when the stream ends.
             responses
                 .inspect(move |_| {

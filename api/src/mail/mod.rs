@@ -58,7 +58,7 @@ pub struct Mailer {
 
 /// The origins of the console. Two of its sections can have their own.
 pub struct PageOrigins {
-    /// The main origin, which serves the approval pages.
+    /// The main origin, which serves the approval pages unless `approval_origins` lists others.
     pub custody: String,
     /// The origin that serves `/security`.
     pub security: String,
@@ -177,8 +177,11 @@ impl Mailer {
         now: Timestamp,
     ) -> Vec<MailTopic> {
         let mut topics = Vec::new();
+        let listed =
+            state.governance.in_force().ok().and_then(|active| active.approval_origin(user));
+        let origin = listed.unwrap_or(&self.origins.custody);
         for id in state.opened_at.keys().filter(|id| can_vote(state, **id, user, now).is_ok()) {
-            let link = format!("{}/approvals/{id}", self.origins.custody);
+            let link = format!("{origin}/approvals/{id}");
             let topic = MailTopic { kind: TopicKind::Proposal, id: id.to_string(), link };
             if let Some(told_at) = last_mail.topics.get(&topic.id)
                 && let Some(votes) = state.proposals.get(id).and_then(Proposal::votes)

@@ -29,11 +29,14 @@ const PUBLIC: &[&str] = &[
     "assets",
     "book-transfers",
     "clients",
+    "clients/identity",
+    "clients/payees",
     "clients/reserves-proof",
     "deposits",
     "events",
     "events/resend",
     "labels",
+    "mirror",
     "postings",
     "postings/receipt",
     "transactions",
@@ -54,11 +57,11 @@ const PUBLIC: &[&str] = &[
 
 /// The internal routes, written like [`PUBLIC`]. Each includes the routes below it.
 const INTERNAL: &[&str] = &[
+    "approval-passkeys",
     "approvals/relay",
     "attestations",
     "client-statuses",
     "enrollment",
-    "officer-passkeys",
     "passkeys",
     "recovery-codes",
     "search",

@@ -6,11 +6,12 @@ use std::net::SocketAddr;
 use axum::{
     body::Body,
     extract::{ConnectInfo, FromRequestParts, MatchedPath, Request, State},
-    http::{Method, header::AUTHORIZATION, request::Parts},
+    http::{HeaderValue, Method, header::AUTHORIZATION, request::Parts},
     middleware::Next,
     response::Response,
 };
 use strongroom_domain::{ErrorCode, Refusal};
+use strongroom_follower::LOG_POSITION_HEADER;
 
 use super::{Problem, Shared, operations, problem::render_for_caller};
 use crate::{
@@ -26,6 +27,9 @@ use crate::{
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
     },
 };
+
+/// The response header in which a mirror reports when witnesses last confirmed its copy of the log.
+const AS_OF_HEADER: &str = "strongroom-as-of";
 
 /// Authenticates, rate-limits and authorizes a request. Handlers can then extract its [`Peer`] and,
 /// unless the operation is public, its [`Caller`].
@@ -57,13 +61,25 @@ pub async fn check(
     let caller = identify(&shared, peer, &mut parts).await.map_err(count_guess)?;
     let _slot = shared.rates.admit(load, &caller)?;
     authorization.require(&caller, operation)?;
+    shared.application.admit(operation)?;
     // The signature covers the body's digest. The body can arrive slowly, so it is read only once
     // the caller holds a slot.
     if matches!(caller.via, Credential::ServiceAccount { .. }) {
         body = signed_body(&shared, &parts, body).await.map_err(count_guess)?;
     }
     parts.extensions.insert(caller.clone());
-    let response = next.run(Request::from_parts(parts, body)).await;
+    // Read first, so that the response reflects at least the log as of this time.
+    let as_of = shared.application.mirror().and_then(|link| link.status.borrow().as_of);
+    let is_write = parts.method == Method::POST;
+    let mut response = next.run(Request::from_parts(parts, body)).await;
+    if let Some(as_of) = as_of.and_then(|as_of| HeaderValue::try_from(as_of.to_string()).ok()) {
+        response.headers_mut().insert(AS_OF_HEADER, as_of);
+    }
+    if is_write {
+        // A request that changes nothing can return before the original's entry is durable.
+        let position = shared.application.bus().read(|state| state.head.position.get());
+        response.headers_mut().insert(LOG_POSITION_HEADER, position.into());
+    }
     Ok(render_for_caller(&shared.application, &caller, response).await)
 }
 
@@ -82,6 +98,7 @@ pub async fn check_caller(
         rates.take(&caller)?;
     }
     authorization.require(&caller, operation)?;
+    application.admit(operation)?;
     let response = next.run(request).await;
     Ok(render_for_caller(&application, &caller, response).await)
 }

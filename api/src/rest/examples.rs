@@ -29,6 +29,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("BulkApprovalResult.quorums_reached", PROPOSAL_IDS),
     ("LeftOutProposal.code", "proposal_not_open"),
     ("BulkApprovalMessage.proposals", PROPOSAL_IDS),
+    ("RelayVote.bulk", PROPOSAL_IDS),
     ("RelayVote.key", PUBLIC_KEY),
     ("RelayPasskey.key", PUBLIC_KEY),
     ("Alert.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),

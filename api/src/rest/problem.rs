@@ -7,14 +7,14 @@ use axum::{
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
-use strongroom_domain::{ErrorCode, Refusal, reason::ReasonRenderer};
+use strongroom_domain::{ErrorCode, Reason, Refusal, reason::ReasonRenderer};
 use utoipa::ToSchema;
 
 use super::RequestId;
 use crate::{
     application::{Application, views},
     caller::Caller,
-    failure::ApiError,
+    failure::{ApiError, UpstreamProblem},
 };
 
 /// An [`ApiError`] as an HTTP response, whose body is a [`ProblemDocument`].
@@ -46,13 +46,21 @@ pub struct ProblemDocument {
     pub params: Map<String, Value>,
     /// The request's ID, as in the `Request-Id` header and the server's log.
     pub request_id: String,
-    /// If the policy denied a transfer: the ID under which the refusal was recorded. With the code
-    /// `external_id_conflict`: the transfer that has used the external ID.
+    /// `true` if the log records the order as `blocked`, so that it can never be paid. No other
+    /// error allows you to release the order's funds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<bool>,
+    /// With `blocked`: the blocked transaction. With the code `external_id_conflict`: the
+    /// transaction that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction_id: Option<String>,
-    /// With the code `external_id_conflict`: the book transfer that has used the external ID.
+    /// Like `transaction_id`, for a book transfer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub book_transfer_id: Option<String>,
+    /// `true` if a mirror passes on the custody server's or the compliance server's refusal, which
+    /// it can't verify. Never set for a withdrawal or a book transfer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unverified: Option<bool>,
 }
 
 impl ProblemDocument {
@@ -66,8 +74,10 @@ impl ProblemDocument {
             reason_code: None,
             params: params(failure),
             request_id: RequestId::current().to_string(),
+            blocked: None,
             transaction_id: None,
             book_transfer_id: None,
+            unverified: None,
         }
     }
 
@@ -78,6 +88,28 @@ impl ProblemDocument {
             params: reason.params,
             ..self
         }
+    }
+
+    /// Describes a failure that only mirrors have, and that ends by itself or through an operator.
+    fn for_mirror(failure: &ApiError, reason: &Reason) -> Self {
+        let new = |kind, title, status| Self::new(failure, kind, title, status);
+        let document = if matches!(failure, ApiError::MirrorStale(_)) {
+            new("mirror-stale", "The mirror is stale", StatusCode::SERVICE_UNAVAILABLE)
+        } else if matches!(failure, ApiError::MirrorHalted(_)) {
+            new("mirror-halted", "The mirror has halted", StatusCode::SERVICE_UNAVAILABLE)
+        } else {
+            new("outcome-unknown", "Outcome unknown", StatusCode::SERVICE_UNAVAILABLE)
+        };
+        document.with_reason(views::Reason::new(&ReasonRenderer::default(), reason))
+    }
+
+    /// Describes another server's refusal. Its code replaces ours, so callers can treat it the same.
+    fn passed_on(failure: &ApiError, problem: &UpstreamProblem) -> Self {
+        let UpstreamProblem { status, code, reason_code, params, .. } = problem.clone();
+        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
+        let (kind, title) = ("upstream", "Refused by the server");
+        let document = Self::new(failure, kind, title, status);
+        Self { code, reason_code, params, unverified: Some(true), ..document }
     }
 
     /// Describes a failure without labels or names, so any caller may read the result.
@@ -92,13 +124,17 @@ impl ProblemDocument {
             let reason = views::Reason::new(&ReasonRenderer::default(), reason);
             with_code(code.id(), refusal_status(*code)).with_reason(reason)
         };
+        let recorded = |refusal: &Refusal| Self {
+            blocked: (refusal.code != ErrorCode::ExternalIdConflict).then_some(true),
+            ..refused(refusal)
+        };
         match failure {
             ApiError::Refused(refusal) => refused(refusal),
             ApiError::RefusedAndRecorded { refusal, transfer } => {
-                Self { transaction_id: Some(transfer.to_string()), ..refused(refusal) }
+                Self { transaction_id: Some(transfer.to_string()), ..recorded(refusal) }
             }
-            ApiError::AlreadyProposed { refusal, proposal } => {
-                Self { book_transfer_id: Some(proposal.to_string()), ..refused(refusal) }
+            ApiError::BookTransferRefused { refusal, proposal } => {
+                Self { book_transfer_id: Some(proposal.to_string()), ..recorded(refusal) }
             }
             ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
             ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
@@ -140,6 +176,10 @@ impl ProblemDocument {
             ApiError::Unavailable(_) => {
                 new("unavailable", "Unavailable: try again later", S::SERVICE_UNAVAILABLE)
             }
+            ApiError::OutcomeUnknown(reason)
+            | ApiError::MirrorStale(reason)
+            | ApiError::MirrorHalted(reason) => Self::for_mirror(failure, reason),
+            ApiError::Upstream(problem) => Self::passed_on(failure, problem),
             ApiError::Corrupt(_) => {
                 new("corrupt", "The server must stop", S::INTERNAL_SERVER_ERROR)
             }
@@ -199,7 +239,7 @@ impl IntoResponse for Problem {
         if let ApiError::QuotaExceeded { seconds, .. } = self.0 {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if matches!(self.0, ApiError::Unavailable(_) | ApiError::TooMany) {
+        if status == StatusCode::SERVICE_UNAVAILABLE || matches!(self.0, ApiError::TooMany) {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
         if matches!(self.0, ApiError::Unauthenticated) {

@@ -40,7 +40,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
             shared.application.authorization().require(&caller, &permission)?;
         }
         let call = Call { caller, request, idempotency, in_path };
-        let response = (operation.run)(shared.application, call).await?;
+        let response = shared.application.run(operation, call).await?;
         let status = StatusCode::from_u16(operation.status).unwrap_or_default();
         Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], response))
     };

@@ -1,6 +1,7 @@
 //! Health checks, audit controls, fallback handlers, and the headers that every response needs.
 
 use axum::{
+    Router,
     extract::{Request, State},
     http::{
         HeaderMap, HeaderValue, StatusCode,
@@ -8,6 +9,7 @@ use axum::{
     },
     middleware::Next,
     response::{IntoResponse, Response},
+    routing::get,
 };
 
 use super::{Problem, Shared};
@@ -31,6 +33,23 @@ pub async fn healthz() -> &'static str {
     responses((status = 200, description = "The server is ready.", body = String)))]
 pub async fn readyz(State(application): State<Application>) -> Result<String, Problem> {
     Ok(application.ready().await?)
+}
+
+/// Returns the routes of the `monitor` listener: health checks and metrics.
+pub fn monitor_routes(application: Application) -> Router {
+    let metrics = |State(application): State<Application>| async move {
+        metrics_response(application.metrics_text())
+    };
+    Router::new()
+        .route("/healthz", get(healthz))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .with_state(application)
+}
+
+/// Responds with metrics in Prometheus's text format.
+pub fn metrics_response(text: String) -> impl IntoResponse {
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)
 }
 
 /// Responds with 404 to a path that has no route.

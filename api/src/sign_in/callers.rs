@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use axum::http::{HeaderMap, request};
 use ed25519_dalek::VerifyingKey;
-use strongroom_credentials::TokenParts;
+use strongroom_credentials::{ServiceKind, TokenParts};
 
 use super::{
     CurrentSession, SignIn,
@@ -62,7 +62,13 @@ impl SignIn {
             tracing::warn!(%token, %from, "rejected an API token from outside its allowed IP ranges");
             return Err(ApiError::Unauthenticated);
         }
-        let roles = self.governance.roles(grant.user).ok_or(ApiError::Unauthenticated)?;
+        // A mirror forwards writes under its service account, so its tokens belong to that account.
+        let as_service_account = || {
+            let account = self.governance.service_account(grant.user)?;
+            (self.service == ServiceKind::Mirror).then_some(account.roles)
+        };
+        let roles = self.governance.roles(grant.user).or_else(as_service_account);
+        let roles = roles.ok_or(ApiError::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         // A token that predates a suspension may be stolen, so it never regains its rights. During
         // the suspension it still works for recovery proposals, because issuing a new token
@@ -163,7 +169,11 @@ impl SignIn {
             return Err(refused("the service account may not use this address"));
         }
         // The signature is valid, so the errors from here on can be specific.
-        if self.nonces.is_too_old(claimed.created) {
+        // No earlier custody server can have accepted a request from an account that this one has
+        // enrolled. Other services only follow the log, so they can't tell.
+        let is_new = self.service == ServiceKind::Custody
+            && !self.earlier_accounts.contains(&claimed.service_account);
+        if !is_new && self.nonces.is_too_old(claimed.created) {
             return Err(ApiError::Unavailable(
                 "the server has just started, and can't rule out that this request is a replay: sign it again in ten seconds"
                     .to_owned(),

@@ -27,7 +27,7 @@ use hmac::{Hmac, Mac as _};
 use ipnet::IpNet;
 use sha2::Sha256;
 use strongroom_credentials::{SecretId, ServiceKind};
-use strongroom_domain::Timestamp;
+use strongroom_domain::{Timestamp, UserId};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
@@ -74,6 +74,8 @@ pub struct SignIn {
     users: Users,
     tokens: ApiTokens,
     nonces: Arc<Nonces>,
+    /// The service accounts that were enrolled when this process started.
+    earlier_accounts: Arc<[UserId]>,
     /// The HMAC key for the pseudonyms of user names, from which decoy passkeys are also derived.
     names_secret: Arc<Secret>,
     /// The public key of the decoy passkeys.
@@ -120,6 +122,7 @@ impl SignIn {
         Ok(Self {
             service,
             site: Arc::new(site),
+            earlier_accounts: governance.service_accounts().into(),
             governance,
             nonces: Arc::new(Nonces::new(clock())),
             names_secret: Arc::new(state.secret("names").await?),

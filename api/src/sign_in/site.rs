@@ -129,7 +129,7 @@ impl Site {
         if !self.secure || !hosts.is_some_and(|(other, own)| is_at_or_below(own, other)) {
             return Ok(());
         }
-        let reason = "the custody server may share this host, and would receive the officers' session cookies: use a host that is neither the custody server's nor a subdomain of it";
+        let reason = "the custody server may share this host, and would receive its users' session cookies: use a host that is neither the custody server's nor a subdomain of it";
         Err(SiteError { origin: self.origin_text.clone(), reason: reason.to_owned() })
     }
 
@@ -156,6 +156,7 @@ impl Site {
             (_, true) => "__Host-strongroom",
             (ServiceKind::Custody, false) => "strongroom",
             (ServiceKind::Compliance, false) => "strongroom-compliance",
+            (ServiceKind::Mirror, false) => "strongroom-mirror",
         }
     }
 

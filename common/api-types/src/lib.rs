@@ -18,17 +18,20 @@ use utoipa::ToSchema;
 pub struct RequestTransaction {
     /// The order's ID in your system, in 1 to 200 characters. The log keeps it forever, so it must
     /// not be personal data. It is unique per client: an identical request returns the original
-    /// transaction, and a different one is refused with `external_id_conflict`.
+    /// transaction, and a different one is refused with `external_id_conflict`. A blocked order uses
+    /// it up too.
     #[schema(value_type = String, example = "withdrawal-4711")]
     pub external_id: Label,
-    /// The order date in UTC, at most five days ago. Default: today. Auto-approvers require it.
+    /// The order date in UTC, at most five days ago. Default: today. Auto-approvers require it,
+    /// and it must be the same in every retry.
     #[schema(value_type = Option<String>, example = "2026-12-21")]
     pub order_date: Option<Date>,
     /// The client whose account in `asset` is debited. Provide either this or `account_id`.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub client_id: Option<ClientId>,
-    /// The account to debit. Required if the client has several accounts in `asset`. Auto-approvers
-    /// always require it.
+    /// The account to debit. Required if the client has several accounts in `asset`. Without it,
+    /// auto-approvers accept only the account that was opened on first use, whose ID derives from
+    /// `client_id` and `asset`.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub account_id: Option<AccountId>,
     /// The wallet to send from.
@@ -103,7 +106,8 @@ pub struct CreateBookTransfer {
     /// not be personal data. It is unique among book transfers.
     #[schema(value_type = String, example = "trade-4711")]
     pub external_id: Label,
-    /// The order date in UTC, at most five days ago. Default: today. Auto-approvers require it.
+    /// The order date in UTC, at most five days ago. Default: today. Auto-approvers require it,
+    /// and it must be the same in every retry.
     #[schema(value_type = Option<String>, example = "2026-12-21")]
     pub order_date: Option<Date>,
     /// The accounts to debit.

@@ -1,9 +1,9 @@
 //! The random 256-bit secrets behind sessions, API tokens and invitations. The server stores only
 //! their hashes, so an attacker who steals its state can't sign in with it.
 //!
-//! The governance configuration holds a single hash for a user's invitation, but the custody server
-//! and the compliance server each accept a different secret. An attacker who compromises one server
-//! therefore can't replay an invitation at the other.
+//! The governance configuration holds a single hash for a user's invitation, but the custody server,
+//! the compliance server and mirrors each accept a different secret. An attacker who compromises one
+//! of them therefore can't replay an invitation at another.
 
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::{Digest as _, Sha256};
@@ -60,45 +60,56 @@ pub enum ServiceKind {
     Custody,
     /// The compliance server.
     Compliance,
+    /// A mirror.
+    Mirror,
 }
 
 /// A user's invitation to one service.
 pub struct Invitation {
     secret: SecretId,
-    /// The hash of the secret for the other service.
-    other: Digest,
+    /// The hashes of the secrets for the other services, in the order of [`ServiceKind`].
+    others: [Digest; 2],
 }
 
 impl Invitation {
-    /// Returns the invitations to the custody server and to the compliance server.
-    pub fn pair() -> [Self; 2] {
-        let secrets = [SecretId::generate(), SecretId::generate()];
-        let [custody, compliance] = secrets.each_ref().map(SecretId::hash);
-        let [first, second] = secrets;
-        [Self { secret: first, other: compliance }, Self { secret: second, other: custody }]
+    /// Returns the invitations to the custody server, to the compliance server and to a mirror.
+    pub fn for_each_service() -> [Self; 3] {
+        let secrets = [SecretId::generate(), SecretId::generate(), SecretId::generate()];
+        let [custody, compliance, mirror] = secrets.each_ref().map(SecretId::hash);
+        let [first, second, third] = secrets;
+        [
+            Self { secret: first, others: [compliance, mirror] },
+            Self { secret: second, others: [custody, mirror] },
+            Self { secret: third, others: [custody, compliance] },
+        ]
     }
 
     /// Parses the output of [`Self::text`]. Returns `None` if `text` is malformed.
     pub fn read(text: &str) -> Option<Self> {
-        let (secret, other) = text.split_at_checked(64)?;
-        Some(Self { secret: SecretId::read(secret)?, other: other.parse().ok()? })
+        let (secret, others) = text.split_at_checked(64)?;
+        let (first, second) = others.split_at_checked(64)?;
+        let others = [first.parse().ok()?, second.parse().ok()?];
+        Some(Self { secret: SecretId::read(secret)?, others })
     }
 
     /// Returns the hash that the governance configuration lists: the SHA-256 of a domain prefix and
-    /// the hashes of both secrets. The result only matches if this invitation is for `service`.
+    /// the hashes of all secrets. The result only matches if this invitation is for `service`.
     pub fn hash(&self, service: ServiceKind) -> Digest {
-        let own = self.secret.hash();
-        let [custody, compliance] = match service {
-            ServiceKind::Custody => [own, self.other],
-            ServiceKind::Compliance => [self.other, own],
+        let (own, [first, second]) = (self.secret.hash(), self.others);
+        let [custody, compliance, mirror] = match service {
+            ServiceKind::Custody => [own, first, second],
+            ServiceKind::Compliance => [first, own, second],
+            ServiceKind::Mirror => [first, second, own],
         };
         let prefix = b"strongroom/invitation/v1\0".as_slice();
-        Digest::sha256(&[prefix, custody.as_bytes(), compliance.as_bytes()].concat())
+        let parts = [prefix, custody.as_bytes(), compliance.as_bytes(), mirror.as_bytes()];
+        Digest::sha256(&parts.concat())
     }
 
-    /// Returns the invitation as 128 lowercase hex digits: its own secret, followed by the hash of
-    /// the other service's secret.
+    /// Returns the invitation as 192 lowercase hex digits: its own secret, followed by the hashes
+    /// of the other services' secrets.
     pub fn text(&self) -> SecretText {
-        SecretText::new(format!("{}{}", self.secret.expose(), self.other))
+        let [first, second] = &self.others;
+        SecretText::new(format!("{}{first}{second}", self.secret.expose()))
     }
 }

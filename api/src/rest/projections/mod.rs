@@ -75,7 +75,10 @@ pub(super) fn routes() -> Router<Shared> {
                          Id(id): Id<String>| async move {
             check_id(endpoint, &id)?;
             let row = application.row(&caller, endpoint.projection, id).await?;
-            Ok::<_, Problem>(Json(application.row_to_json(endpoint.projection, row)))
+            let object = application.row_to_json(endpoint.projection, row);
+            Ok::<_, Problem>(Json(
+                application.with_server_claims(&caller, endpoint.path, object).await,
+            ))
         };
         let details = move |State(application): State<Application>,
                             caller: Caller,

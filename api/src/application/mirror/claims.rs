@@ -1,0 +1,122 @@
+//! The data that isn't in the log, and which a mirror therefore passes on from the custody server
+//! without verifying it: previews, unconfirmed deposits, proofs of reserves and `unverified`.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use strongroom_domain::{AccountId, ClientId};
+use tokio::time::timeout;
+
+use super::{MirrorLink, link::Claim};
+use crate::application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json};
+
+/// How long a read waits for the server's `unverified` values before it responds without them.
+const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The limit on a list of unconfirmed deposits, or a proof of reserves.
+const MAX_CLAIM_BYTES: usize = 8 << 20;
+
+/// The states in which the server has something to add, such as what an object is waiting for.
+const IN_PROGRESS: &[&str] = &[
+    "approved",
+    "broadcast",
+    "confirming",
+    "generating",
+    "pending_approval",
+    "pending_screening",
+    "signed",
+    "signing",
+];
+
+/// Returns whether the operation's whole response is the server's claim.
+pub(super) fn is_claim(operation: &Operation) -> bool {
+    matches!(
+        operation.name,
+        "preview_transfer" | "read_reserves_proof" | "read_unconfirmed_deposits"
+    )
+}
+
+/// Fills the values under `unverified` that the mirror can't compute with those of `claimed`.
+pub(super) fn add_unverified(object: &mut Value, claimed: &Value) {
+    let Some(Value::Object(own)) = object.get_mut(UNVERIFIED) else { return };
+    for (name, value) in own.iter_mut().filter(|(_, value)| value.is_null()) {
+        let claimed = claimed.get(UNVERIFIED).and_then(|values| values.get(name));
+        *value = claimed.cloned().unwrap_or_default();
+    }
+}
+
+/// Replaces the message of each reason with its code. The server renders messages for the mirror's own
+/// account, with labels that a caller who is restricted to some clients may not read.
+pub(super) fn strip_labels(claim: &mut Value) {
+    if let Value::Object(fields) = claim {
+        if let Some(code) = fields.get("code").cloned().filter(|_| fields.contains_key("message")) {
+            fields.insert("message".to_owned(), code);
+        }
+        fields.values_mut().for_each(strip_labels);
+    } else if let Value::Array(items) = claim {
+        items.iter_mut().for_each(strip_labels);
+    }
+}
+
+impl Application {
+    /// Serves an operation for which [`is_claim`] holds. The server sees only the mirror's
+    /// credential, so the caller's restriction to some clients is applied here.
+    pub(super) async fn fetch_claim(
+        &self,
+        link: &MirrorLink,
+        operation: &Operation,
+        call: Call<Vec<u8>>,
+    ) -> Result<Value, ApiError> {
+        if operation.method == "POST" {
+            self.withdrawal_order(&call.caller, read_json(&call.request)?)?;
+            let post = (call.idempotency.key(), &read_json(&call.request)?);
+            return Claim::fetch(&link.custody, operation.path, Some(post)).await.result;
+        }
+        let mut path = operation.path.to_owned();
+        if path.contains("{id}") {
+            let client: ClientId = call.id()?;
+            self.require_known_client(&call.caller, client)?;
+            path = path.replace("{id}", &client.to_string());
+        }
+        // Encoded again, because the request's signature covers the normalized URL.
+        let pairs = form_urlencoded::parse(&call.request);
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+        let path = if query.is_empty() { path } else { format!("{path}?{query}") };
+        let mut response =
+            Claim::fetch_up_to(&link.custody, &path, None, MAX_CLAIM_BYTES).await.result?;
+        if let Some(Value::Array(deposits)) = response.get_mut("data") {
+            deposits.retain(|deposit| {
+                let account = deposit.get("account_id").and_then(Value::as_str);
+                let account = account.and_then(|id| id.parse::<AccountId>().ok());
+                account.is_some_and(|account| self.require_account(&call.caller, account).is_ok())
+            });
+        }
+        Ok(response)
+    }
+
+    /// On a mirror, adds the server's `unverified` values to an object of the collection at `path`
+    /// that is still in progress. All other reads stay local, so that mirrors take load off the
+    /// server.
+    pub(crate) async fn with_server_claims(
+        &self,
+        caller: &Caller,
+        path: &str,
+        mut object: Value,
+    ) -> Value {
+        let text = |field| object.get(field).and_then(Value::as_str).unwrap_or_default();
+        let is_in_progress =
+            IN_PROGRESS.contains(&text("state")) && object.get(UNVERIFIED).is_some();
+        let Some(link) = self.mirror().filter(|_| is_in_progress) else { return object };
+        let path = format!("{path}/{}", text("id"));
+        let claim = timeout(UNVERIFIED_TIMEOUT, Claim::fetch(&link.custody, &path, None)).await;
+        if let Ok(Claim { result: Ok(mut claimed), .. }) = claim
+            && claimed.get("state") == object.get("state")
+        {
+            if caller.clients.is_some() {
+                strip_labels(&mut claimed);
+            }
+            add_unverified(&mut object, &claimed);
+        }
+        object
+    }
+}

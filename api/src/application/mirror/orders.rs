@@ -1,0 +1,100 @@
+//! Forwards withdrawals and book transfers, and responds only from the mirror's own copy.
+//!
+//! The custody server's response is ignored, because it could claim a refusal and pay anyway. The
+//! caller gets what the witnessed log has under the order's external ID: the object, its `blocked`
+//! refusal, or a conflict. If the log has nothing, the outcome is unknown.
+
+use serde_json::{Value, json};
+use strongroom_api_types::CreateBookTransfer;
+use strongroom_domain::{AccountId, Amount, Command, ErrorCode, Refusal, decide};
+use strongroom_projections::{BOOK_TRANSFERS, TRANSFERS};
+use uuid::Uuid;
+
+use super::writes::Write;
+use crate::{
+    application::{ApiError, Application},
+    reasons,
+};
+
+/// Returns a stand-in for whatever refusal the custody server may record.
+fn any_refusal() -> Refusal {
+    Refusal::new(ErrorCode::Policy, reasons::order_not_in_log())
+}
+
+impl Application {
+    pub(super) async fn forward_withdrawal(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let order = self.withdrawal_order(&write.caller, write.request()?)?;
+        let transfer = if let Some(transfer) = self.logged_withdrawal(&order).await? {
+            transfer
+        } else {
+            let blocked = self.blocked_withdrawal(&write.caller, &order, any_refusal()).await?;
+            let pinned = json!({
+                "order_date": order.date, "amount": order.amount, "amount_decimal": null,
+                "max_fee": order.max_fee, "max_fee_decimal": null,
+            });
+            let otherwise =
+                self.forward_order(write, Command::BlockTransfer(blocked), pinned).await?;
+            self.logged_withdrawal(&order).await?.ok_or(otherwise)?
+        };
+        Ok(self.row_to_json(&TRANSFERS, self.confirmed_row(write, &TRANSFERS, transfer).await?))
+    }
+
+    pub(super) async fn forward_book_transfer(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let order = self.book_transfer_order(write.request::<CreateBookTransfer>()?)?;
+        let id = if let Some(id) = self.logged_book_transfer(&order).await? {
+            id
+        } else {
+            let leg =
+                |(id, amount): (&AccountId, &Amount)| json!({ "account_id": id, "amount": amount });
+            let pinned = json!({
+                "order_date": order.subject.order_date,
+                "from": order.subject.from.iter().map(leg).collect::<Value>(),
+                "to": order.subject.to.iter().map(leg).collect::<Value>(),
+            });
+            let block = order.block_command(&write.caller, any_refusal());
+            let otherwise = self.forward_order(write, block, pinned).await?;
+            self.logged_book_transfer(&order).await?.ok_or(otherwise)?
+        };
+        Ok(self.row_to_json(&BOOK_TRANSFERS, self.confirmed_row(write, &BOOK_TRANSFERS, id).await?))
+    }
+
+    /// Forwards an order with the fields of `pinned`, which leave the server no choice of date or
+    /// decimals. Returns the error for the caller if the log then doesn't have the order.
+    ///
+    /// `block` would block the order. If even that is unlawful, as for a date that was pruned, the
+    /// order could never get an outcome. So it isn't forwarded, and the error is that refusal.
+    async fn forward_order(
+        &self,
+        write: &Write<'_>,
+        block: Command,
+        pinned: Value,
+    ) -> Result<ApiError, ApiError> {
+        let now = self.bus().now();
+        if let Err(refusal) = self.bus().read(|state| decide(state, block, now)) {
+            return Ok(refusal.into());
+        }
+        let (Value::Object(mut body), Value::Object(pinned)) = (write.body.clone(), pinned) else {
+            return Err(ApiError::Malformed("the body must be a JSON object".to_owned()));
+        };
+        body.extend(pinned);
+        let forwarded = Write {
+            link: write.link,
+            caller: write.caller.clone(),
+            path: write.path.clone(),
+            id: write.id,
+            // The external ID makes the order idempotent. With the caller's key, a dateless retry
+            // after midnight would count as another request.
+            idempotency_key: Uuid::now_v7().to_string(),
+            body: body.into(),
+        };
+        let claim = match forwarded.send().await {
+            Ok(_) => "the server claims to have accepted it".to_owned(),
+            Err(ApiError::Upstream(problem)) => {
+                format!("the server claims {}: {}", problem.code, problem.detail)
+            }
+            Err(unknown @ ApiError::OutcomeUnknown(_)) => return Ok(unknown),
+            Err(failure) => return Err(failure),
+        };
+        Ok(ApiError::OutcomeUnknown(reasons::order_not_in_log().with_diagnostic(claim)))
+    }
+}

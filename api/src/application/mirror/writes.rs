@@ -1,0 +1,408 @@
+//! Forwards writes to the custody server, and confirms their outcome from the mirror's own copy.
+//!
+//! A success response only tells the mirror where to look: how long the log is now, and the ID of
+//! the object. The mirror waits until those entries are witnessed, reads the object from its own
+//! projection, and compares it with the request. If it can't, the caller gets `outcome_unknown`.
+
+use futures::future::BoxFuture;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use strongroom_domain::{
+    AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, KeyId, Network, Priority,
+    ProposalId, Refusal, State, TransferId, WalletId,
+    account::AccountKind,
+    has_one_address,
+    labels::LabelTarget,
+    policy::{Label, unobserved_networks},
+    proposal::{RaiseMaxFee, Subject},
+    transfer::Transfer,
+    wallet::{Tier, Wallet},
+};
+use strongroom_projections::{
+    ACCOUNTS, ADDRESSES, CLIENTS, PROPOSALS, Projection, Row, TRANSFERS, WALLETS,
+};
+use uuid::Uuid;
+
+use super::{MirrorLink, claims::add_unverified, link::Claim, not_mirrored};
+use crate::{
+    application::{
+        ApiError, Application, Call, Caller, Operation,
+        orders::read_amount,
+        personal_data::{PayeeRequest, Person, StoredIdentity, StoredPayee},
+        read_json,
+        transfers::ProposeRecoveryAction,
+        views,
+    },
+    reasons,
+};
+
+/// The forwarded operations that count against the caller's daily quota.
+const CREATING: &[&str] = &[
+    "create_book_transfer",
+    "create_client",
+    "create_wallet",
+    "derive_address",
+    "open_account",
+    "request_transfer",
+];
+
+/// A request that a mirror forwards.
+pub(super) struct Write<'a> {
+    pub(super) link: &'a MirrorLink,
+    pub(super) caller: Caller,
+    /// The path, with its ID.
+    pub(super) path: String,
+    /// The ID in the path, or the nil UUID if it has none.
+    pub(super) id: Uuid,
+    pub(super) idempotency_key: String,
+    /// The body. The server gets it serialized again, so both parse the same fields.
+    pub(super) body: Value,
+}
+
+impl<'a> Write<'a> {
+    fn new(
+        link: &'a MirrorLink,
+        operation: &Operation,
+        call: Call<Vec<u8>>,
+    ) -> Result<Self, ApiError> {
+        let id = if operation.path.contains("{id}") { call.id()? } else { Uuid::nil() };
+        let body = if call.request.is_empty() { json!({}) } else { read_json(&call.request)? };
+        Ok(Self {
+            link,
+            path: operation.path.replace("{id}", &id.to_string()),
+            id,
+            idempotency_key: call.idempotency.key().to_owned(),
+            caller: call.caller,
+            body,
+        })
+    }
+
+    /// Parses the whole body.
+    pub(super) fn request<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        read_json(self.body.to_string().as_bytes())
+    }
+
+    /// Parses a field of the body. Use an `Option` for an optional one.
+    fn field<T: DeserializeOwned>(&self, name: &str) -> Result<T, ApiError> {
+        let value = self.body.get(name).cloned().unwrap_or_default();
+        serde_json::from_value(value).map_err(|error| ApiError::invalid_field(name, error))
+    }
+
+    /// Sends the request, and waits until the mirror has the entries that the server then had.
+    pub(super) async fn send(&self) -> Result<Value, ApiError> {
+        let post = (self.idempotency_key.as_str(), &self.body);
+        let Claim { result, log_position } =
+            Claim::fetch(&self.link.custody, &self.path, Some(post)).await;
+        let is_witnessed = self.link.checkpoint_covering(log_position).await.is_some();
+        // Not `mirror_stale`, because the request may have taken effect.
+        if let Some(outage) = self.link.outage() {
+            return Err(ApiError::OutcomeUnknown(outage));
+        }
+        match result {
+            Ok(_) if !is_witnessed => Err(ApiError::OutcomeUnknown(reasons::write_not_witnessed())),
+            Err(ApiError::Unavailable(cause)) => {
+                Err(ApiError::OutcomeUnknown(reasons::write_unanswered().with_diagnostic(cause)))
+            }
+            result => result,
+        }
+    }
+}
+
+/// Fails with `outcome_unknown` unless `holds`, which is whether the log agrees with the request
+/// about `field`.
+pub(super) fn confirm(field: &str, holds: bool) -> Result<(), ApiError> {
+    if holds { Ok(()) } else { Err(contradicted(field)) }
+}
+
+fn contradicted(field: &str) -> ApiError {
+    tracing::error!(field, "the custody server reported a success that the log doesn't confirm");
+    ApiError::OutcomeUnknown(reasons::write_contradicted(field))
+}
+
+/// Confirms that a column of `row` has the value that was requested.
+fn confirm_column<T>(row: &Row, column: &str, requested: &T) -> Result<(), ApiError>
+where
+    T: DeserializeOwned + PartialEq,
+{
+    confirm(column, row.read::<T>(column).is_ok_and(|logged| logged == *requested))
+}
+
+/// Parses a field of the server's response.
+pub(super) fn claimed<T: DeserializeOwned>(response: &Value, field: &str) -> Result<T, ApiError> {
+    let value = response.get(field).cloned().unwrap_or_default();
+    serde_json::from_value(value).map_err(|_| contradicted(field))
+}
+
+impl Application {
+    /// Forwards a write. Fails with "not found" for one that only the custody server accepts.
+    pub(super) async fn forward(
+        &self,
+        link: &MirrorLink,
+        operation: &Operation,
+        call: Call<Vec<u8>>,
+    ) -> Result<Value, ApiError> {
+        let write = Write::new(link, operation, call)?;
+        let forwarding: BoxFuture<'_, _> = match operation.name {
+            // The log names the voter, so these need the relay role instead of `check_initiator`.
+            "bulk_approve" => return Box::pin(self.forward_bulk_approval(&write)).await,
+            "cast_vote" => return Box::pin(self.forward_vote(&write)).await,
+            "relay_approval_key" => return Box::pin(self.forward_passkey(&write)).await,
+            "add_payee" => {
+                Box::pin(self.forward_personal_data::<PayeeRequest, StoredPayee>(&write))
+            }
+            "cancel_proposal" => Box::pin(self.forward_proposal_cancellation(&write)),
+            "cancel_transfer" => Box::pin(self.forward_cancellation(&write)),
+            "change_label" => Box::pin(self.forward_label(&write)),
+            "create_book_transfer" => Box::pin(self.forward_book_transfer(&write)),
+            "create_client" => Box::pin(self.forward_client(&write)),
+            "create_wallet" => Box::pin(self.forward_wallet(&write)),
+            "derive_address" => Box::pin(self.forward_address(&write)),
+            "open_account" => Box::pin(self.forward_account(&write)),
+            "propose_recovery_action" => Box::pin(self.forward_recovery_action(&write)),
+            "request_transfer" => Box::pin(self.forward_withdrawal(&write)),
+            "set_client_identity" => {
+                Box::pin(self.forward_personal_data::<Person, StoredIdentity>(&write))
+            }
+            "sign_transfer" => Box::pin(self.forward_signing(&write)),
+            "speed_up_transfer" => Box::pin(self.forward_speed_up(&write)),
+            _ => return Err(not_mirrored()),
+        };
+        self.check_initiator(&write, operation)?;
+        if CREATING.contains(&operation.name) {
+            self.0.quotas.take_forwarded(&write.caller)?;
+        }
+        forwarding.await
+    }
+
+    /// Checks that the mirror may forward the write under its own service account.
+    fn check_initiator(&self, write: &Write<'_>, operation: &Operation) -> Result<(), Refusal> {
+        // The log would name the mirror as the initiator, so a user could approve their own request.
+        if write.link.service_account != Some(write.caller.user) {
+            let reason = reasons::forwarding_requires_mirror_token();
+            return Err(Refusal::new(ErrorCode::RoleMissing, reason));
+        }
+        let unobserved = self.bus().read(|state| {
+            let mut networks = unobserved_networks(&state.governance.in_force().ok()?.policy);
+            networks.find(|network| network.may_have_real_funds())
+        });
+        // Without observers, the server can log deposits and failures that never happened.
+        unobserved.filter(|_| !operation.name.starts_with("cancel_")).map_or(Ok(()), |network| {
+            Err(Refusal::new(ErrorCode::ObserversMissing, reasons::mainnet_unobserved(network)))
+        })
+    }
+
+    /// Reads the object that a forwarded write has created or changed.
+    pub(super) async fn confirmed_row(
+        &self,
+        write: &Write<'_>,
+        projection: &'static Projection,
+        id: impl std::fmt::Display,
+    ) -> Result<Row, ApiError> {
+        self.row(&write.caller, projection, id).await.map_err(|error| {
+            if matches!(error, ApiError::NotFound { .. }) { contradicted("id") } else { error }
+        })
+    }
+
+    async fn forward_client(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let client = ClientId::derive(&write.field("external_id")?);
+        let kind = write.field::<Option<_>>("kind")?.unwrap_or(AccountKind::Client);
+        write.send().await?;
+        let row = self.confirmed_row(write, &CLIENTS, client).await?;
+        // A house client's funds are left out of the liabilities in proofs of reserves.
+        confirm("kind", self.bus().read(|state| state.account_kind(client)) == Some(kind))?;
+        Ok(self.row_to_json(&CLIENTS, row))
+    }
+
+    async fn forward_account(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        // A new client would have a random ID, so the server could pass off an accomplice as new.
+        let client = write.field::<Option<ClientId>>("client_id")?.ok_or_else(|| {
+            ApiError::invalid_field("client_id", "a mirror requires it, so create the client first")
+        })?;
+        self.require_known_client(&write.caller, client)?;
+        let asset: Asset = write.field("asset")?;
+        let account: AccountId = claimed(&write.send().await?, "id")?;
+        let row = self.confirmed_row(write, &ACCOUNTS, account).await?;
+        confirm("client_id", self.bus().read(|state| belongs_to(state, account, client)))?;
+        confirm_column(&row, "asset", &asset)?;
+        Ok(self.row_to_json(&ACCOUNTS, row))
+    }
+
+    async fn forward_address(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let wallet = WalletId(write.id);
+        let client: Option<ClientId> = write.field("client_id")?;
+        let account: Option<AccountId> = write.field("account_id")?;
+        client.map(|client| self.require_known_client(&write.caller, client)).transpose()?;
+        account.map(|account| self.require_account(&write.caller, account)).transpose()?;
+        if client.is_some() == account.is_some() {
+            return Err(ApiError::invalid_field("client_id", "send either it or `account_id`"));
+        }
+        // The omnibus address's owner may call contracts, and is credited with every payment to it.
+        let is_omnibus_next = self.bus().read(|state| {
+            let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+            active_wallet.is_none_or(|active| active.address_at(AddressPath::OMNIBUS).is_none())
+        });
+        if is_omnibus_next && account.is_some() && write.caller.clients.is_some() {
+            let reason = reasons::credential_limited_to_clients();
+            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
+        }
+        self.bus().read(|state| check_omnibus_owner(state, wallet, account))?;
+        let response = write.send().await?;
+        self.bus().read(|state| check_omnibus_owner(state, wallet, None))?;
+        let address: Address = claimed(&response, "address")?;
+        let derived = self.bus().read(|state| {
+            // An earlier address is genuine too, but not safe once its key has been given up.
+            let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
+            active_wallet.check_not_rotated().ok()?;
+            state.keys.get(&active_wallet.key)?.active().ok()?;
+            let path = active_wallet.addresses.get(&address)?.path;
+            Some((path, active_wallet.address_at(path)?.1?))
+        });
+        let (path, owner) = derived.ok_or_else(|| contradicted("address"))?;
+        confirm("account_id", account.is_none_or(|account| account == owner))?;
+        let is_clients = |state: &State, client| {
+            belongs_to(state, owner, client)
+                && (path != AddressPath::OMNIBUS
+                    || state.account_kind(client) == Some(AccountKind::House))
+        };
+        confirm(
+            "client_id",
+            client.is_none_or(|id| self.bus().read(|state| is_clients(state, id))),
+        )?;
+        let row = self.written_address(&write.caller, wallet, &address).await?;
+        let mut object = self.row_to_json(&ADDRESSES, row);
+        // Only a Lightning wallet has invoices, and only the server can reach its node.
+        if self.bus().read(|state| state.network_of(wallet)).is_some_and(Network::has_own_node) {
+            add_unverified(&mut object, &response);
+        }
+        Ok(object)
+    }
+
+    /// The participants and the threshold of a new key aren't compared, because its quorum reviews
+    /// them.
+    async fn forward_wallet(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let network: Network = write.field("network")?;
+        let tier = write.field::<Option<_>>("tier")?.unwrap_or(Tier::Hot);
+        let key: Option<KeyId> = write.field("key_id")?;
+        let label: Option<Label> = write.field("label")?;
+        let wallet: WalletId = claimed(&write.send().await?, "id")?;
+        let row = self.confirmed_row(write, &WALLETS, wallet).await?;
+        confirm_column(&row, "network", &network)?;
+        confirm_column(&row, "tier", &tier)?;
+        key.map(|key| confirm_column(&row, "key", &key)).transpose()?;
+        let object = self.row_to_json(&WALLETS, row);
+        confirm("label", label.is_none_or(|label| object.get("label") == Some(&json!(label))))?;
+        Ok(object)
+    }
+
+    async fn forward_label(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let labeled: LabelTarget = write.field("labeled")?;
+        let label: Label = write.field("label")?;
+        write.send().await?;
+        confirm("label", self.bus().read(|state| state.labels.get(labeled) == Some(&label)))?;
+        let position = self.bus().log().head().position.get();
+        Ok(json!({ "labeled": labeled, "label": label, "position": position }))
+    }
+
+    /// Forwards a request about a transaction that the caller may access, and returns the
+    /// transaction's row afterwards, with the server's response.
+    async fn forward_for_transfer(&self, write: &Write<'_>) -> Result<(Row, Value), ApiError> {
+        self.transfer(&write.caller, TransferId(write.id)).await?;
+        let response = write.send().await?;
+        Ok((self.confirmed_row(write, &TRANSFERS, write.id).await?, response))
+    }
+
+    async fn forward_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let (row, _) = self.forward_for_transfer(write).await?;
+        confirm("state", row.text("state") == "canceled")?;
+        Ok(self.row_to_json(&TRANSFERS, row))
+    }
+
+    /// A PSBT's signatures aren't compared: the transaction's state shows whether they suffice.
+    async fn forward_signing(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let (row, _) = self.forward_for_transfer(write).await?;
+        let is_deferred = self.bus().read(|state| {
+            state.transfers.get(&TransferId(write.id)).is_some_and(Transfer::is_deferred)
+        });
+        confirm("auto_sign", !is_deferred)?;
+        Ok(self.row_to_json(&TRANSFERS, row))
+    }
+
+    async fn forward_speed_up(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let transfer = TransferId(write.id);
+        let asset: Asset = self.transfer(&write.caller, transfer).await?.read("asset")?;
+        let units: Option<Amount> = write.field("max_fee")?;
+        let decimal: Option<String> = write.field("max_fee_decimal")?;
+        let native = asset.network().native_asset();
+        let max_fee = (units, decimal.as_deref());
+        let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
+        let (row, _) = self.forward_for_transfer(write).await?;
+        let is_fast =
+            row.read("priority").is_ok_and(|priority: Priority| priority == Priority::High);
+        confirm("priority", is_fast || row.text("state") == "confirmed")?;
+        if let Some(max_fee) = max_fee {
+            let proposal = row.read("recovery_proposal").map_err(|_| contradicted("max_fee"))?;
+            self.confirmed_proposal(write, proposal, &RaiseMaxFee { transfer, max_fee }.into())
+                .await?;
+        }
+        Ok(self.row_to_json(&TRANSFERS, row))
+    }
+
+    async fn forward_recovery_action(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        let subject = write.request::<ProposeRecoveryAction>()?.subject(TransferId(write.id));
+        let (_, response) = self.forward_for_transfer(write).await?;
+        self.confirmed_proposal(write, claimed(&response, "id")?, &subject).await
+    }
+
+    /// Returns the approval request `proposal`, provided that the log opened it for `subject`.
+    pub(super) async fn confirmed_proposal(
+        &self,
+        write: &Write<'_>,
+        proposal: ProposalId,
+        subject: &Subject,
+    ) -> Result<Value, ApiError> {
+        let row = self.confirmed_row(write, &PROPOSALS, proposal).await?;
+        confirm("subject", *row.get("subject") == views::json(subject))?;
+        Ok(self.row_to_json(&PROPOSALS, row))
+    }
+
+    async fn forward_proposal_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+        write.send().await?;
+        let row = self.confirmed_row(write, &PROPOSALS, write.id).await?;
+        confirm("state", row.text("state") == "canceled")?;
+        Ok(self.row_to_json(&PROPOSALS, row))
+    }
+}
+
+/// Refuses a shared, account-based wallet whose omnibus address belongs to a client, or would go to
+/// the client account `next`. That client would be credited with every surplus there, such as a
+/// returned withdrawal. The server can assign the address without being asked, so this is checked for
+/// each new address.
+fn check_omnibus_owner(
+    state: &State,
+    wallet: WalletId,
+    next: Option<AccountId>,
+) -> Result<(), Refusal> {
+    let Some(Ok(active_wallet)) = state.wallets.get(&wallet).map(Wallet::active) else {
+        return Ok(());
+    };
+    let network = active_wallet.network;
+    if network.funds().has_utxos()
+        || network.has_own_node()
+        || has_one_address(state, active_wallet)?
+    {
+        return Ok(());
+    }
+    let owner = active_wallet.address_at(AddressPath::OMNIBUS).map_or(next, |(_, owner)| owner);
+    let owner = owner.and_then(|owner| state.accounts.get(&owner)?.active().ok());
+    if owner.is_some_and(|owner| owner.kind != AccountKind::House) {
+        let reason = reasons::omnibus_address_of_client(wallet);
+        return Err(Refusal::new(ErrorCode::AddressState, reason));
+    }
+    Ok(())
+}
+
+/// Whether the account is one of the client's, and doesn't contain a held deposit.
+fn belongs_to(state: &State, account: AccountId, client: ClientId) -> bool {
+    let account = state.accounts.get(&account).and_then(|account| account.active().ok());
+    account.is_some_and(|account| account.client == client && account.only_to.is_none())
+}

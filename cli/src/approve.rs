@@ -44,6 +44,10 @@ pub struct Approve {
     /// https://, or http:// on this host.
     #[arg(long, requires = "follow")]
     pub ask: Option<String>,
+    /// A file with the bearer token that your accounting system requires for those requests. Only
+    /// its owner may be able to read it.
+    #[arg(long, requires = "ask", value_name = "FILE")]
+    pub ask_token_file: Option<std::path::PathBuf>,
 }
 
 impl Approve {

@@ -114,7 +114,8 @@ impl ApproverNew {
             "Wrote {enrollment_path}. Give it to the server's operator. Its fingerprint is {fingerprint}\n\
              Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
-             `invitation` there as SECRET.\n",
+             `invitation` there as SECRET. To approve on a mirror, do the same at its address with \
+             `mirror-invitation`.\n",
             enrollment_path = enrollment_path.display(),
             config = config.display(),
             directory = directory.display(),
@@ -143,9 +144,12 @@ impl ApproverNew {
         let token_file = directory.join("token");
         let (token, _) = TokenText::generate();
         write_durably(&token_file, token.expose().as_bytes(), IfExists::Keep)?;
-        let [invitation, _] = Invitation::pair();
-        let secret = invitation.text();
-        write_durably(&directory.join("invitation"), secret.expose().as_bytes(), IfExists::Keep)?;
+        let [invitation, _, to_mirror] = Invitation::for_each_service();
+        for (name, secret) in
+            [("invitation", invitation.text()), ("mirror-invitation", to_mirror.text())]
+        {
+            write_durably(&directory.join(name), secret.expose().as_bytes(), IfExists::Keep)?;
+        }
         let id = random_user();
         let settings = toml::to_string(&serde_json::json!({
             "server": self.server,

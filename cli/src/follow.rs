@@ -39,7 +39,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_http::{direct_client, read_body};
-use strongroom_secrets::{confidential_url, outlive_terminal};
+use strongroom_secrets::{SecretText, confidential_url, outlive_terminal, read_secret_text};
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     time::sleep,
@@ -71,7 +71,8 @@ const MAX_PARALLEL_ATTEMPTS: usize = 32;
 /// with backoff.
 pub async fn follow(arguments: &Approve) -> Result<()> {
     outlive_terminal().context("can't ignore SIGHUP")?;
-    let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default())?;
+    let token = arguments.ask_token_file.as_deref().map(read_secret_text).transpose()?;
+    let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default(), token)?;
     let config = arguments.config.read()?;
     let server = config.connect()?;
     let key = config.approval_key()?;
@@ -312,15 +313,16 @@ fn list<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + u
 struct AccountingSystem {
     client: reqwest::Client,
     url: reqwest::Url,
+    token: Option<SecretText>,
 }
 
 impl AccountingSystem {
-    fn at(url_text: &str) -> Result<Self> {
+    fn at(url_text: &str, token: Option<SecretText>) -> Result<Self> {
         let url: reqwest::Url = confidential_url(url_text).context(
             "the accounting system: its URL must begin with https://, or with http:// on this \
              host, and have no user and password",
         )?;
-        Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url })
+        Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url, token })
     }
 
     /// Fetches an order: the body with which the accounting system requested the withdrawal or book
@@ -333,7 +335,11 @@ impl AccountingSystem {
             .map_err(|()| anyhow!("its URL has no path"))?
             .pop_if_empty()
             .push(&external_id.to_string());
-        let response = self.client.get(url).send().await.map_err(reqwest::Error::without_url)?;
+        let mut request = self.client.get(url);
+        if let Some(token) = &self.token {
+            request = request.bearer_auth(token.expose());
+        }
+        let response = request.send().await.map_err(reqwest::Error::without_url)?;
         let status = response.status();
         ensure!(status == reqwest::StatusCode::OK, "it returned {status} for \"{external_id}\"");
         let order = read_body(response, MAX_ORDER_BYTES).await?;

@@ -18,13 +18,20 @@ pub(crate) struct Invite {
     /// A new file for the user's invitation to the compliance server, if they need one.
     #[arg(long)]
     compliance_out: Option<PathBuf>,
+    /// A new file for the user's invitation to a mirror, if they approve on one.
+    #[arg(long)]
+    mirror_out: Option<PathBuf>,
 }
 
 impl Invite {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let [custody, compliance] = Invitation::pair();
-        let out = self.compliance_out.as_ref().map(|out| (out, &compliance));
-        for (out, invitation) in out.into_iter().chain([(&self.out, &custody)]) {
+        let [custody, compliance, mirror] = Invitation::for_each_service();
+        for (out, invitation) in [
+            (self.compliance_out.as_ref(), &compliance),
+            (self.mirror_out.as_ref(), &mirror),
+            (Some(&self.out), &custody),
+        ] {
+            let Some(out) = out else { continue };
             let line = zeroize::Zeroizing::new(format!("{}\n", invitation.text().expose()));
             write_durably(out, line.as_bytes(), IfExists::Keep)?;
         }

@@ -11,7 +11,7 @@ use axum::{
 use strongroom_api::{
     projections::ENDPOINTS,
     rest::{
-        ServerAddress,
+        ServerAddress, Shared,
         operations::{TABLE, for_route},
         system::nowhere,
     },
@@ -111,7 +111,8 @@ fn diversion(
         None if address.section.is_empty() => None,
         None => {
             let operation = for_route(method.as_str(), route);
-            let is_offered = operation.is_some_and(|operation| offers(address.section, operation));
+            let is_offered =
+                operation.is_some_and(|operation| (address.offers)(address.section, operation));
             (!is_offered).then_some(Diversion::NotFound)
         }
     }
@@ -140,6 +141,30 @@ pub async fn serve_own_sections(
         Some(Diversion::MovedTo(location)) => Redirect::to(&location).into_response(),
         Some(Diversion::NotFound) => nowhere(request).await.into_response(),
     }
+}
+
+/// Middleware that keeps approvers away from a mirror without the relay role. Such a mirror may be
+/// able to request withdrawals, so it must not choose what they sign.
+pub(crate) async fn serve_approvers_as_relay(
+    State(Shared { application, address, .. }): State<Shared>,
+    route: MatchedPath,
+    request: Request,
+    next: Next,
+) -> Response {
+    if application.mirror().is_none() || application.is_relay() {
+        return next.run(request).await;
+    }
+    let route = route.as_str();
+    let is_approval_page = |page: &PageRoute| page.path == route && page.section == address.section;
+    if PAGES.iter().any(is_approval_page) || ["/sign-in", "/enroll"].contains(&route) {
+        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+        let custody = address.origins.get("").cloned().unwrap_or_default();
+        return Redirect::to(&(custody + path)).into_response();
+    }
+    if for_route(request.method().as_str(), route) == Some("sign_in") {
+        return nowhere(request).await.into_response();
+    }
+    next.run(request).await
 }
 
 #[cfg(test)]

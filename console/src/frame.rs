@@ -103,7 +103,7 @@ impl FromRequestParts<Shared> for PageContext {
         let currency = context.policy(|policy| Some(policy.prices.as_ref()?.currency.to_string()));
         context.currency = currency.unwrap_or_default().to_uppercase();
         // Freezing must also work without the projections, in which case the dialog takes IDs.
-        if context.is_officer() && context.behind.is_none() {
+        if context.is_officer() && !context.is_mirror() && context.behind.is_none() {
             context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
             for state in crate::wallets::USABLE_STATES {
                 let wallets = context.named_where(&WALLETS, Filter::equals("state", state)).await;
@@ -138,6 +138,21 @@ impl PageContext {
 
     pub(super) fn is_officer(&self) -> bool {
         self.caller.roles.contains(&Role::Officer)
+    }
+
+    /// Returns `true` on a mirror, which forwards only votes and new approval passkeys.
+    pub(super) fn is_mirror(&self) -> bool {
+        self.application.mirror().is_some()
+    }
+
+    /// On a mirror, returns the custody server's origin.
+    pub(super) fn custody_origin(&self) -> &str {
+        self.address.origins.get("").map_or("", String::as_str)
+    }
+
+    /// Returns the origin at which the user must vote, if passkeys for this one can't.
+    pub(super) fn approves_elsewhere(&self) -> Option<String> {
+        self.application.other_approval_origin(self.caller.user)
     }
 
     /// Reads the in-memory state, which never lags behind the log. This performs no authorization
@@ -200,7 +215,8 @@ impl PageContext {
             sections: sections(&self.path, &counts, &self.address),
             has_search: self.address.serves("Custody"),
             user: self.name(&self.me()),
-            freeze: self.is_officer().then(|| markup(&freeze)),
+            freeze: (self.is_officer() && !self.is_mirror()).then(|| markup(&freeze)),
+            freezes_elsewhere: self.is_officer() && self.is_mirror(),
             as_of: Some(AsOf {
                 time: exact_time(self.now, self.now),
                 entry: self.entry(head),
@@ -246,6 +262,8 @@ struct Navigation {
     user: String,
     /// The freeze dialog, for security officers.
     freeze: Option<Markup>,
+    /// Whether the user is a security officer on a mirror, who gets a link instead of the dialog.
+    freezes_elsewhere: bool,
     as_of: Option<AsOf>,
     behind: Option<String>,
 }
@@ -354,6 +372,11 @@ const PERMISSIONS_POLICY: &str = "publickey-credentials-get=(self), \
     camera=(), microphone=(), geolocation=(), clipboard-read=(), display-capture=(), usb=(), \
     serial=(), hid=(), payment=()";
 
+/// What approvers read while a mirror is stale or halted.
+const MIRROR_OUTAGE: &str = "This mirror can’t confirm that its copy of the log is current, so it \
+    shows no requests and accepts no votes. Tell its operator, and don’t approve on another site \
+    instead.";
+
 /// The longest problem document that becomes an error page.
 const MAX_PROBLEM_BYTES: usize = 64 * 1024;
 
@@ -436,6 +459,10 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     });
     if status == StatusCode::FORBIDDEN {
         "No access".clone_into(&mut problem.title);
+    }
+    // The cause can quote the custody server, which must not be able to instruct approvers.
+    if fields.get("code").is_some_and(|code| code == "mirror_stale" || code == "mirror_halted") {
+        MIRROR_OUTAGE.clone_into(&mut problem.detail);
     }
     let navigation = address.map(|address| Navigation {
         sections: sections("", &[], address),

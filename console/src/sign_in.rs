@@ -60,6 +60,8 @@ struct OwnKeys<'a> {
     passkeys: String,
     /// Whether this user's roles allow an approval key.
     can_sign: bool,
+    /// Whether the page proposes a new key, rather than showing a link for a colleague.
+    proposes: bool,
 }
 
 pub(super) async fn keys(
@@ -78,6 +80,7 @@ pub(super) async fn keys(
         keys: application.approval_keys(caller),
         passkeys: serde_json::to_string(&application.passkeys_to_use(caller)).unwrap_or_default(),
         can_sign: [Role::Approver, Role::Compliance].iter().any(|role| caller.roles.contains(role)),
+        proposes: context.is_mirror() || context.may("propose_users"),
     };
     Ok(context.page("Your keys", &keys)?.narrow())
 }

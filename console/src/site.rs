@@ -4,22 +4,20 @@
 use axum::{Router, extract::DefaultBodyLimit, middleware, routing::get};
 use strongroom_api::{
     config::Limits,
-    graphql::{self, Graph, SchemaError},
+    graphql::{self, Graph},
     rest::{self, Shared},
 };
 
-/// Builds the GraphQL schema, whose fields call the REST routes.
-pub fn graph(shared: &Shared, limits: &Limits) -> Result<Graph, SchemaError> {
+/// Creates the state of the GraphQL routes, whose fields call the REST routes.
+pub fn graph(shared: &Shared, limits: &Limits) -> Graph {
+    let state = shared.clone();
     // GraphQL resolvers call these routes. The outer request has already been authenticated, and
     // its body size checked.
-    let fields = rest::api()
-        .route_layer(middleware::from_fn_with_state(
-            shared.clone(),
-            rest::authentication::check_caller,
-        ))
-        .layer(DefaultBodyLimit::disable())
-        .with_state(shared.clone());
-    graphql::graph(shared, limits, &fields)
+    graphql::graph(shared, limits, move || {
+        let check =
+            middleware::from_fn_with_state(state.clone(), rest::authentication::check_caller);
+        rest::api().route_layer(check).layer(DefaultBodyLimit::disable()).with_state(state)
+    })
 }
 
 /// Builds the router, with the middleware that every request passes through.
@@ -35,6 +33,10 @@ pub fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
         .route_layer(middleware::from_fn_with_state(
             shared.address.clone(),
             crate::serve_own_sections,
+        ))
+        .route_layer(middleware::from_fn_with_state(
+            shared.clone(),
+            crate::address::serve_approvers_as_relay,
         ))
         .fallback(rest::system::nowhere)
         .method_not_allowed_fallback(rest::system::not_this_method)

@@ -303,7 +303,7 @@ impl Timeline<'_> {
             "transfer.batch_formed" => done("Formed by the server, to pay several withdrawals"),
             "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
-            "transfer.refused" => ended("Refused"),
+            "transfer.refused" | "transfer.blocked" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
             "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
             "proposal.rejection_recorded" => {

@@ -99,16 +99,15 @@ export async function makeApprovalKey(name, existing) {
   };
 }
 
-/// Creates the invitations to the custody and compliance servers, and the one hash that the
-/// governance configuration holds for both. `common/credentials/src/secret_id.rs` parses them.
+/// Creates the invitations to the custody server, the compliance server and a mirror, and the one
+/// hash that the governance configuration holds for all. `common/credentials/src/secret_id.rs` parses
+/// them.
 export async function makeInvitation() {
   const utf8 = (text) => new TextEncoder().encode(text);
   const sha256 = async (data) => hex(await crypto.subtle.digest("SHA-256", data));
-  const newSecret = () => hex(crypto.getRandomValues(new Uint8Array(32)));
-  const custody = newSecret();
-  const compliance = newSecret();
-  const custodyHash = await sha256(utf8(custody));
-  const complianceHash = await sha256(utf8(compliance));
-  const hash = await sha256(new Uint8Array([...utf8("strongroom/invitation/v1\0"), ...bytes(custodyHash + complianceHash)]));
-  return { custody: custody + complianceHash, compliance: compliance + custodyHash, hash };
+  const secrets = Array.from({ length: 3 }, () => hex(crypto.getRandomValues(new Uint8Array(32))));
+  const hashes = await Promise.all(secrets.map((secret) => sha256(utf8(secret))));
+  const hash = await sha256(new Uint8Array([...utf8("strongroom/invitation/v1\0"), ...bytes(hashes.join(""))]));
+  const [custody, compliance, mirror] = secrets.map((secret, own) => secret + hashes.toSpliced(own, 1).join(""));
+  return { custody, compliance, mirror, hash };
 }

@@ -4,7 +4,9 @@
 /// A request that the server refused, with its problem details (RFC 9457).
 export class Refused extends Error {
   constructor(status, body) {
-    super(body?.detail ?? `The server responded with ${status}.`);
+    // A mirror's outage can quote the custody server, which must not be able to instruct approvers.
+    const isOutage = ["mirror_stale", "mirror_halted"].includes(body?.code);
+    super(isOutage ? `${body.title}. Tell its operator.` : (body?.detail ?? `The server responded with ${status}.`));
     this.status = status;
     this.code = body?.code ?? "";
     this.type = body?.type ?? "";

@@ -89,7 +89,7 @@ function signIn() {
 /// Moves the invitation from the URL into the form. It is in the fragment, which browsers don't
 /// send.
 function invited() {
-  const secret = () => /^#([0-9a-f]{128})$/.exec(location.hash)?.[1];
+  const secret = () => /^#([0-9a-f]{192})$/.exec(location.hash)?.[1];
   if (secret()) {
     $("#invitation").value = secret();
     history.replaceState(null, "", location.pathname);
@@ -118,8 +118,8 @@ function enroll() {
     const { recovery_codes: codes } = await act("POST", "/api/v1/enrollment/finish", { ceremony, credential });
     $("#enroll").hidden = true;
     showCodes(codes);
-    // A section's own address has no keys page.
-    if ($("#on").pathname === "/" && (await me()).roles.includes("approver")) $("#on").href = "/passkey";
+    // The addresses of other sections have no keys page.
+    if (["/", "/approvals"].includes($("#on").pathname) && (await me()).roles.includes("approver")) $("#on").href = "/passkey";
     say("You are enrolled.", "good");
     $("#on").focus();
   });
@@ -181,13 +181,14 @@ function passkey() {
   const once = crypto.randomUUID();
   let key;
   on(form, "Waiting for your device …", async ({ label }) => {
-    const { user, existing, proposes } = form.dataset;
+    const { user, existing, proposes, relays } = form.dataset;
     key ??= await makeApprovalKey(label, JSON.parse(existing));
     const change = { "add_key": { user, key } };
     $("#key").replaceChildren(...key.webauthn.key.match(/.{1,4}/g).map((four) => Object.assign(document.createElement("span"), { textContent: four })));
     $("#made").hidden = false;
     const proposal = { subject: { users: change } };
-    if (proposes) await surely(() => record("/api/v1/approvals", proposal, once));
+    if (relays) await surely(() => record("/api/v1/approval-passkeys", { user, ...key.webauthn }, once));
+    else if (proposes) await surely(() => record("/api/v1/approvals", proposal, once));
     else $("#key-link").textContent = `${location.origin}/users/${user}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
     say("The key is made. It approves nothing before a quorum has approved it.", "good");
   });
@@ -213,7 +214,7 @@ function inviting() {
   form?.addEventListener("input", () => (attempt = undefined));
   on(form, "Sending …", async () => {
     attempt ??= { id: crypto.randomUUID(), key: crypto.randomUUID(), ...(await makeInvitation()) };
-    const { id, key, hash: invitation, custody, compliance } = attempt;
+    const { id, key, hash: invitation, custody, compliance, mirror } = attempt;
     const { user } = form.dataset;
     const { name, email, roles, groups } = addFields({}, form);
     const change = user ? { invite: { user, invitation } } : { enroll: { id, roles, groups, approval_keys: [], invitation } };
@@ -228,6 +229,8 @@ function inviting() {
     $("#invitation-link").textContent = `${location.origin}/enroll#${custody}`;
     $("#compliance-invitation").textContent = compliance;
     $("#for-compliance").hidden = !(roles?.includes("compliance") ?? "compliance" in form.dataset);
+    const toMirror = $("#mirror-invitation");
+    if (toMirror) toMirror.textContent = `${toMirror.dataset.origin}/enroll#${mirror}`;
     form.hidden = true;
     $("#invited").hidden = false;
     say("The invitation is proposed.", "good");

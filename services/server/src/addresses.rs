@@ -6,7 +6,7 @@ use std::{iter::once, net::SocketAddr, sync::Arc, time::Duration};
 use axum::{Router, routing::get};
 use strongroom_api::{
     application::Application,
-    config::{Config, Limits},
+    config::Config,
     connections::Serving,
     failure::ApiError,
     rest::{self, Problem, ServerAddress, Shared},
@@ -115,7 +115,7 @@ impl ListeningAddresses {
             ..ServerAddress::only(strongroom_console::offers)
         };
         let shared = Shared::new(application, sign_in, address, &config.limits);
-        let graph = graph(&shared, &config.limits)?;
+        let graph = graph(&shared, &config.limits);
         let router = |shared| router(shared, graph.clone(), &config.limits);
         for (section, routes, sign_in) in sections {
             let address = ServerAddress { section, ..shared.address.clone() };

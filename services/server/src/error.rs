@@ -63,10 +63,6 @@ pub enum ServeError {
     /// The `[mail]` settings are invalid.
     #[error(transparent)]
     Mail(#[from] MailError),
-    /// The GraphQL schema is invalid. This is a bug, because it is generated from the OpenAPI
-    /// document.
-    #[error("the GraphQL schema is invalid: {0}")]
-    GraphQl(#[from] strongroom_api::graphql::SchemaError),
     /// Authentication can't be set up, for example because an origin is invalid.
     #[error(transparent)]
     SignIn(#[from] SignInError),

@@ -51,7 +51,7 @@ pub use monitor::Monitor;
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
-    application::{Application, ApplicationParts, outbox},
+    application::{Application, ApplicationParts, CustodyParts, Host, outbox},
     authorization::{Authorization, AuthorizationConfig},
     config::Config,
     rest::operations,
@@ -206,7 +206,11 @@ impl Server {
         worker.start(alerts.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
         jobs::start_mail(&config, sign_in.site(), &bus, &alerts, &state, &mut worker)?;
+        let (last_backup, reserves_directory) = (directory.last_backup(), directory.reserves());
+        let custody =
+            CustodyParts { signers, checkpoints, controls, last_backup, reserves_directory };
         let parts = ApplicationParts {
+            host: Host::Custody(custody),
             bus,
             projections,
             authorization: authorization(&config),
@@ -214,14 +218,9 @@ impl Server {
             webhook_origins: config.webhooks.allowed_origins.clone(),
             alerts,
             worker: worker.handle(),
-            signers,
-            checkpoints,
             nodes,
             last_comparison,
-            controls,
             state,
-            last_backup: directory.last_backup(),
-            reserves_directory: directory.reserves(),
             origin: sign_in.site().origin().to_owned(),
         };
         let application = Application::new(parts, &config.limits);

@@ -7,11 +7,8 @@
 
 use std::net::SocketAddr;
 
-use axum::{
-    Router, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing::get,
-};
+use axum::{Router, routing::get};
 use strongroom_api::{
-    application::Application,
     config::Config,
     connections::Serving,
     failure::ApiError,
@@ -55,15 +52,7 @@ impl Monitor {
 
     /// Starts serving the health and metrics of `server`.
     pub fn show(&self, server: &Server) {
-        let metrics = |State(application): State<Application>| async move {
-            metrics_response(application.metrics_text())
-        };
-        let routes = Router::new()
-            .route("/healthz", get(system::healthz))
-            .route("/readyz", get(system::readyz))
-            .route("/metrics", get(metrics))
-            .with_state(server.application.clone());
-        drop(self.routes.send_replace(routes));
+        drop(self.routes.send_replace(system::monitor_routes(server.application.clone())));
     }
 }
 
@@ -74,17 +63,13 @@ impl Drop for Monitor {
     }
 }
 
-fn metrics_response(text: String) -> impl IntoResponse {
-    ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)
-}
-
 fn waiting_routes() -> Router {
     let readyz = || async {
         Problem(ApiError::Unavailable(
             "the server is waiting for the log or still replaying it".to_owned(),
         ))
     };
-    let metrics = || async { metrics_response(WAITING_METRICS.to_owned()) };
+    let metrics = || async { system::metrics_response(WAITING_METRICS.to_owned()) };
     Router::new()
         .route("/healthz", get(system::healthz))
         .route("/readyz", get(readyz))

@@ -1,21 +1,13 @@
 //! The reasons reported by the server's own commands and jobs. None of them is stored in the log.
 
-use std::collections::BTreeSet;
-
-use strongroom_domain::{ProposalId, Timestamp, UserId, governance::Role};
+use strongroom_domain::{ProposalId, Timestamp, UserId};
 
 strongroom_domain::define_reasons! {
-    api_token_owner_unknown(user: UserId) =
-        "the governance configuration has no user or service account {user}";
-    api_token_roles_exceed_owner(user: UserId, requested: &BTreeSet<Role>, held: &BTreeSet<Role>) =
-        "an API token for {user} can't have the roles {requested}, because its owner only has \
-         {held}";
     auto_approver_rejected(approver: UserId, proposal: ProposalId, voted_at: Timestamp) =
         "auto-approver {approver} rejected approval request {proposal} at {voted_at}, because it \
          differs from the order in your accounting system",
         next "Find the differing field in the auto-approver's log. If the order wasn't changed, the \
               server may be compromised: halt the signers (docs/integrate/automation.md)";
-    governance_replay_failed() = "the governance configuration could not be rebuilt from the log";
     no_synchronous_replica() =
         "PostgreSQL's synchronous_standby_names is empty, so a failover can lose acknowledged \
          requests",

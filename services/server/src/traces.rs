@@ -209,6 +209,7 @@ impl TransferEnd {
             Event::Transfer(
                 TransferEvent::Confirmed(_)
                     | TransferEvent::Refused(_)
+                    | TransferEvent::Blocked(_)
                     | TransferEvent::Rejected(_)
                     | TransferEvent::Canceled(_)
                     | TransferEvent::Expired(_)

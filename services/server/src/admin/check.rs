@@ -106,6 +106,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
         Some(Ok(metrics)) => {
             list.require("signers", all_reached(&metrics, config.signers.len()))?;
             list.advise("alerts", no_alerts(&metrics))?;
+            list.advise("approvals", approvals_protected(&metrics))?;
         }
         Some(Err(error)) => list.require("signers", Err(error))?,
         None => {
@@ -218,6 +219,16 @@ fn no_alerts(metrics: &str) -> Result<String> {
     let alerts = total(metrics, "strongroom_alerts_open");
     ensure!(alerts == 0, "{alerts} are open: see /security");
     Ok("none is open".to_owned())
+}
+
+fn approvals_protected(metrics: &str) -> Result<String> {
+    ensure!(
+        total(metrics, "strongroom_approvals_exposed") == 0,
+        "the policy admits a network with real funds, and passkeys can vote on this server's \
+         origin, so a compromised server could choose what approvers sign: list only a mirror in \
+         `approval_origins` (docs/operate/mirror.md)"
+    );
+    Ok("no passkey for this server's origin can move real funds".to_owned())
 }
 
 fn clock() -> Result<String> {

@@ -6,15 +6,15 @@
 //! loads the configuration.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, ErrorKind, Read as _, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
+    fs::{self, File},
+    io::{self, ErrorKind, Read as _},
     path::{Path, PathBuf},
 };
 
 use anyhow::Result;
 use clap::Args;
 use rustix::fs::{Mode, OFlags};
+pub(crate) use strongroom_admin::OutputFile;
 use strongroom_api::config::Config;
 use strongroom_cli::{cant_read, cant_write};
 use strongroom_secrets::act_as_owner_of;
@@ -48,60 +48,6 @@ pub(crate) fn read_unless_link(path: &Path) -> Result<Vec<u8>> {
         Ok(bytes)
     };
     read().map_err(|error| cant_read(path, error))
-}
-
-/// A new file with mode 0600, owned by the user who started the command. If it is dropped before it
-/// is finished, it is truncated and removed.
-pub(crate) struct OutputFile {
-    path: PathBuf,
-    file: File,
-    is_finished: bool,
-}
-
-impl OutputFile {
-    /// Creates the file. An existing file is replaced only if it is empty, which is what a command
-    /// leaves behind if it fails after dropping privileges.
-    pub(crate) fn create(path: &Path) -> Result<Self> {
-        let create = || -> io::Result<Self> {
-            if fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() == 0) {
-                fs::remove_file(path)?;
-            }
-            let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-            let output = Self { path: path.to_owned(), file, is_finished: false };
-            // Sync the directory, or a crash could lose the new directory entry.
-            File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()?;
-            Ok(output)
-        };
-        create().map_err(|error| cant_write(path, error))
-    }
-
-    pub(crate) const fn file(&self) -> &File {
-        &self.file
-    }
-
-    /// Writes the whole content, and finishes the file.
-    pub(crate) fn write(mut self, bytes: &[u8]) -> Result<()> {
-        self.file.write_all(bytes).map_err(|error| cant_write(&self.path, error))?;
-        self.finish()
-    }
-
-    /// Makes the content durable, and keeps the file.
-    pub(crate) fn finish(mut self) -> Result<()> {
-        self.file.sync_all().map_err(|error| cant_write(&self.path, error))?;
-        self.is_finished = true;
-        Ok(())
-    }
-}
-
-impl Drop for OutputFile {
-    fn drop(&mut self) {
-        if !self.is_finished {
-            // Ignore errors, because the command reports its own. After dropping privileges it may
-            // be unable to remove the file, but it can still truncate it.
-            let _ = self.file.set_len(0);
-            let _ = fs::remove_file(&self.path);
-        }
-    }
 }
 
 /// Fails early if the owner of the data directory lacks permission to create `directory`. Other

@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use strongroom_admin::{DEFAULT_LIFETIME_DAYS, days_from_now};
 use strongroom_api::{
     access::{ApiTokenScope, ApiTokens, Grant},
     config::Config,
@@ -33,7 +34,6 @@ use crate::{
         ServerConfigFile,
         governance_spec::{GovernanceSpec, LogKeys},
         log,
-        token::{DEFAULT_LIFETIME_DAYS, days_from_now},
     },
     data_directory::DataDirectory,
 };

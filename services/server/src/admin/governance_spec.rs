@@ -44,6 +44,15 @@ pub(crate) struct GovernanceSpec {
     /// How the log is witnessed.
     #[serde(default)]
     witnessing: WitnessingSpec,
+    /// The origins of the mirrors at which approvers' passkeys may vote, such as
+    /// `https://approve.example`. If empty, any origin may, including the custody server's. Default:
+    /// `[]`.
+    #[serde(default)]
+    approval_origins: BTreeSet<String>,
+    /// With `approval_origins`, the compliance server's origin. Compliance officers' passkeys for it
+    /// may vote only on compliance decisions. Default: `[]`.
+    #[serde(default)]
+    compliance_origins: BTreeSet<String>,
     /// The approvals that each kind of change requires.
     quorums: GovernanceQuorums,
     /// The initial policy: the path of a policy file, or the policy itself as a table.
@@ -248,6 +257,8 @@ impl GovernanceSpec {
             users,
             signers,
             witnessing,
+            approval_origins: self.approval_origins,
+            compliance_origins: self.compliance_origins,
             quorums: self.quorums,
             policy,
         };

@@ -4,6 +4,7 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use strongroom_admin::days_from_now;
 use strongroom_api::{access::ApiTokens, config::Config};
 use strongroom_cli::wait_for;
 use strongroom_domain::{
@@ -15,10 +16,7 @@ use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
 use strongroom_service::clock;
 
-use crate::admin::{
-    log::server_state,
-    token::{days_from_now, read_governance},
-};
+use crate::admin::{log::server_state, token::read_governance};
 
 /// With a longer reconciliation interval, a theft could go unnoticed for more than a day.
 const MAX_COMPARISON_INTERVAL_S: u64 = 86_400;

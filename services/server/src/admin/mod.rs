@@ -28,6 +28,7 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Parser, Subcommand};
 use serde::Deserialize;
 use serde_json::json;
+use strongroom_admin::TokenCommand;
 use strongroom_api::names::{self, Contact, Contacts};
 use strongroom_cli::{CliOutput, explain_refusal, log_warnings, read_json, wait_for};
 use strongroom_domain::{UserId, policy::Label};
@@ -81,7 +82,7 @@ enum Command {
     ///
     /// The server can keep running.
     #[command(subcommand)]
-    Token(token::TokenCommand),
+    Token(TokenCommand<ServerConfigFile>),
     /// Export proofs of reserves, optionally with hidden totals.
     #[command(subcommand)]
     Reserves(reserves::ReservesCommand),
@@ -123,7 +124,7 @@ impl Command {
             Self::Backup(backup) => backup.run(stdout),
             Self::Restore(restore) => restore.run(stdout),
             Self::Rescan(rescan) => rescan.run(stdout),
-            Self::Token(token) => token.run(stdout),
+            Self::Token(token) => stdout.json(&token.run()?),
             Self::Reserves(reserves) => reserves.run(stdout),
             Self::Report(report) => report.run(stdout),
             Self::Policy(policy) => policy.run(stdout),

@@ -24,6 +24,7 @@ fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Appro
         yes: true,
         follow: false,
         ask: None,
+        ask_token_file: None,
     }
 }
 

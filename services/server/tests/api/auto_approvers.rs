@@ -33,6 +33,9 @@ use crate::{
     home::{Running, ServerHome, payment},
 };
 
+/// The bearer token that the accounting system requires.
+const CALLBACK_TOKEN: &str = "callback-token";
+
 /// A proxy between the auto-approver and the server, which also plays the accounting system.
 struct LyingProxy {
     client: reqwest::Client,
@@ -58,7 +61,11 @@ async fn pass_on(
     let key = headers.get("idempotency-key").map(|key| key.to_str().unwrap().to_owned());
     let sent: Value = serde_json::from_str(&body).unwrap_or_default();
     let proposals = sent["proposals"].as_array().map_or(1, Vec::len);
-    let result = if let Some(result) = own_response {
+    let bearer = format!("Bearer {CALLBACK_TOKEN}");
+    let is_authorized = headers.get("authorization").is_some_and(|sent| *sent == bearer);
+    let result = if path.starts_with("/orders/") && !is_authorized {
+        (StatusCode::UNAUTHORIZED, String::new())
+    } else if let Some(result) = own_response {
         result
     } else if path.starts_with("/orders/") {
         (StatusCode::NOT_FOUND, String::new())
@@ -246,6 +253,8 @@ impl ProxiedServer {
     }
 
     async fn follow_asking(&self, url: String, work: impl Future<Output = ()>) {
+        let token_file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&token_file, CALLBACK_TOKEN).unwrap();
         let arguments = Approve {
             proposals: Vec::new(),
             waiting: false,
@@ -254,6 +263,7 @@ impl ProxiedServer {
             yes: false,
             follow: true,
             ask: Some(url),
+            ask_token_file: Some(token_file.path().to_owned()),
         };
         tokio::select! {
             ended = Box::pin(strongroom_cli::follow(&arguments)) => panic!("{ended:?}"),

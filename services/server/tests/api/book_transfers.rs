@@ -91,11 +91,11 @@ async fn a_leg_can_have_a_decimal_amount_and_a_bad_leg_is_named() {
         (json!([both]), "from[0].amount"),
         (json!([{ "account_id": seller }]), "from[0].amount"),
         (json!([leg("0.25"), leg("0.25")]), "from[1].account_id"),
-        (json!([{ "account_id": Uuid::now_v7(), "amount": "25000000" }]), "from[0].account_id"),
     ] {
         send(from).await.is_invalid_field(field);
     }
-    send(json!([leg("0.26")])).await.is_problem(422, "refused/book_transfer_invalid");
+    let unknown = json!([{ "account_id": Uuid::now_v7(), "amount": "25000000" }]);
+    send(unknown).await.is_problem(404, "not-found");
     assert!(server.list(&ian, PATH).await.is_empty());
 
     let created = send(json!([leg("0.25")])).await;
@@ -105,6 +105,12 @@ async fn a_leg_can_have_a_decimal_amount_and_a_bad_leg_is_named() {
     });
     assert_eq!(created.body["from"], json!([debit]), "{created:?}");
     assert_eq!(created.body["to"][0]["amount_decimal"], "0.25000000");
+    let to = json!([{ "account_id": buyer, "amount": "25000000" }]);
+    let unbalanced = json!({ "external_id": "fees", "from": [leg("0.26")], "to": to });
+    server
+        .post(&ian, PATH, "fees", &unbalanced)
+        .await
+        .is_problem(422, "refused/book_transfer_invalid");
     server.stop().await;
 }
 
@@ -131,7 +137,7 @@ async fn the_longest_book_transfer_fits_into_a_request() {
     let side = || (0..500).map(leg).collect::<Value>();
     let body = json!({ "external_id": "trades", "from": side(), "to": side() });
     let response = server.post(&home.token("ian"), PATH, "b", &body).await;
-    response.is_invalid_field("from[0].account_id");
+    response.is_problem(404, "not-found");
     server.stop().await;
 }
 

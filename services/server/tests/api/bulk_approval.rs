@@ -81,6 +81,7 @@ async fn a_canceled_proposal_is_left_out_of_the_next_list() {
         yes: true,
         follow: false,
         ask: None,
+        ask_token_file: None,
     };
     let mut out = Vec::new();
     let error = approve.vote(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();

@@ -25,7 +25,8 @@ const READERS: [&str; 7] = [
 
 /// Keys that these files read from JSON other than rows, and that the OpenAPI document doesn't
 /// name.
-const OTHER_KEYS: [(&str, &str); 5] = [
+const OTHER_KEYS: [(&str, &str); 6] = [
+    ("transfers.rs", "members"),
     ("security.rs", "note"),
     ("approvals.rs", "transfer"),
     ("freezes.rs", "freezes"),

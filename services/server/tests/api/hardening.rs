@@ -7,6 +7,8 @@ use clap::Parser as _;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_cli::CliOutput;
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::{Network, governance::UserChange};
 use strongroom_server::ServerArguments;
 
 use crate::home::{ServerHome, TestClock, USERS, admin, user};
@@ -48,7 +50,19 @@ fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     fs::write(path("enrollments/ada.enrollment"), approver.to_string()).unwrap();
     let config = path("new/strongroom.toml");
     let node = "ethereum=http://127.0.0.1:8545";
-    admin(&["setup", &path("enrollments"), "--node", node, "--config", &config]).unwrap();
+    let setup = ["setup", &path("enrollments"), "--node", node, "--config", &config];
+    let setup = |more: &[&str]| admin(&[&setup, more].concat());
+    assert!(setup(&[]).is_err(), "a mainnet needs a mirror for approvals");
+    let custody = "https://custody.example";
+    for shared in [custody, "https://approve.custody.example"] {
+        assert!(setup(&["--origin", custody, "--approval-origin", shared]).is_err(), "{shared}");
+    }
+    setup(&["--approval-origin", "https://sign.example"]).unwrap();
+    let written = |name| fs::read_to_string(path(name)).unwrap();
+    assert!(
+        written("new/governance.toml").contains("\napproval_origins = [\"https://sign.example\"]")
+    );
+    assert!(written("new/mirror.toml").contains("\norigin = \"https://sign.example\""));
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation;
     assert_eq!(reconciliation.owner, Some(user("ada")));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
@@ -70,4 +84,29 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     clock.pass(366 * 86_400);
     assert_eq!([status("yearly").await, status("endless").await], [401, 200]);
     server.stop().await;
+}
+
+/// Returns the output of `strongroom-server check` while the server runs.
+async fn check_running(home: &ServerHome) -> String {
+    let server = home.serve().await;
+    let config = home.configured(&format!("monitor = \"{}\"\n", server.monitor));
+    let output = tokio::task::spawn_blocking(move || check(config.to_str().unwrap())).await;
+    server.stop().await;
+    output.unwrap()
+}
+
+#[tokio::test]
+async fn check_warns_if_passkeys_for_the_server_can_move_real_funds() {
+    let home = ServerHome::new();
+    home.with_bus(async |bus| {
+        bus.change_policy(|policy| _ = policy.confirmations.insert(Network::BITCOIN, 6)).await;
+    });
+    let output = check_running(&home).await;
+    assert!(output.contains("warning  approvals:"), "{output}");
+    home.agree(vec![UserChange::ChangeApprovalOrigins {
+        approval_origins: ["https://approve.example".to_owned()].into(),
+        compliance_origins: [].into(),
+    }]);
+    let output = check_running(&home).await;
+    assert!(output.contains("ok       approvals:"), "{output}");
 }

@@ -120,6 +120,22 @@ async fn an_approver_gets_a_link_and_nothing_secret() {
 }
 
 #[tokio::test]
+async fn links_lead_to_the_approval_origin() {
+    let home = ServerHome::new();
+    home.agree(vec![strongroom_domain::governance::UserChange::ChangeApprovalOrigins {
+        approval_origins: ["https://approve.example".to_owned()].into(),
+        compliance_origins: [].into(),
+    }]);
+    let mut mail = MailServer::start("127.0.0.1", &[]).await;
+    let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
+    set_email(&home, &server, "bob", "bob@example.com").await;
+    let proposal = request_payment(&home, &server, "first").await;
+    let text = mail.next_for("bob").await;
+    assert!(text.contains(&format!("https://approve.example/approvals/{proposal}")), "{text}");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn forty_requests_during_a_pause_become_one_message() {
     let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;

@@ -1,12 +1,14 @@
 //! An accounting system's requests: withdrawals with an external ID, and accounts for its clients.
 
 use serde_json::{Value, json};
-use strongroom_domain::Date;
+use strongroom_commands::{IdempotencyKey, Request};
+use strongroom_domain::{Actor, Command, Date, Digest, TransferId};
 use uuid::Uuid;
 
 use crate::{
     attacks::token_for_one_client,
-    home::{ServerHome, payment},
+    book_transfers::book_transfer,
+    home::{ServerHome, payment, user},
 };
 
 fn today() -> Date {
@@ -50,10 +52,12 @@ async fn a_repeated_order_returns_the_original_and_a_changed_one_conflicts() {
         ("max_fee", json!("9999")),
         ("priority", json!("high")),
         ("auto_sign", json!(false)),
+        ("order_date", json!(today())),
     ] {
         let conflict = send(field, &with(&later, field, value)).await;
         conflict.is_problem(422, "refused/external_id_conflict");
         assert_eq!(conflict.text("transaction_id"), id, "{field}");
+        assert!(conflict.body["blocked"].is_null(), "{field}");
     }
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["locked"], "50010000");
@@ -91,6 +95,155 @@ async fn a_repeated_order_gets_the_policys_refusal_again() {
     let second = server.post(&ian, "/transactions", "second", &body).await;
     second.is_problem(422, "refused/destination_allowlist");
     assert_eq!(second.text("transaction_id"), first.text("transaction_id"));
+    assert_eq!([&first.body["blocked"], &second.body["blocked"]], [true; 2]);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn every_refused_order_is_blocked_and_uses_up_its_external_id() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let send = async |key: &str, body: &Value| server.post(&ian, "/transactions", key, body).await;
+    assert_eq!(send("most-funds", &withdrawal(&home)).await.status, 202);
+    let unknown_function = json!({ "function": "f", "values": { "to": "Ada Byron" } });
+    for (number, (field, value, code)) in [
+        ("amount", json!("900000000"), "amount_tier"),
+        ("priority", json!("high"), "account_overdraw"),
+        ("amount", json!("1"), "amount_dust"),
+        ("order_date", json!(today().minus(6)), "id_date"),
+        ("call", unknown_function, "destination_allowlist"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let (key, other_key) = (format!("w-{number}"), format!("again-{number}"));
+        let payable = with(&withdrawal(&home), "external_id", json!(key));
+        let body = with(&payable, field, value);
+        let (first, second) = tokio::join!(send(&key, &body), send(&other_key, &body));
+        let id = first.text("transaction_id");
+        for response in [first, second, send(&key, &body).await] {
+            response.is_problem(422, &format!("refused/{code}"));
+            assert_eq!(response.body["blocked"], true, "{response:?}");
+            assert_eq!(response.text("transaction_id"), id);
+        }
+        let events = server.list(&ian, &format!("/events?object_id={id}")).await;
+        let [event] = events.as_slice() else { panic!("{events:?}") };
+        assert_eq!([&event["data"]["state"], &event["data"]["failure_code"]], ["blocked", code]);
+        let conflict = send(&format!("{key}-changed"), &payable).await;
+        conflict.is_problem(422, "refused/external_id_conflict");
+        assert!(conflict.body["blocked"].is_null(), "{conflict:?}");
+    }
+    let log = server.get(&home.token("eve"), "/log/entries?limit=500").await;
+    assert!(log.status == 200 && !log.body.to_string().contains("Ada Byron"), "{log:?}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_client_without_an_account_can_read_its_blocked_order() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let client = server.post(&ian, "/clients", "c", &json!({ "external_id": "user-1" })).await;
+    let mut body = with(&withdrawal(&home), "client_id", json!(client.text("id")));
+    body["account_id"] = Value::Null;
+    let mistyped = with(&body, "destination", json!("rltc1q"));
+    let response = server.post(&ian, "/transactions", "mistyped", &mistyped).await;
+    response.is_problem(422, "refused/address_invalid");
+    let response = server.post(&ian, "/transactions", "t", &body).await;
+    assert_eq!(response.body["reason_code"], "client_has_no_account_in_asset");
+    let path = format!("/transactions/{}", response.text("transaction_id"));
+    let blocked = server.get(&ian, &path).await;
+    assert_eq!(blocked.body["client_id"], client.body["id"]);
+    assert_eq!(blocked.body["failure"]["message"], response.body["detail"]);
+    let (other_client, _) = token_for_one_client(&home, &server).await;
+    server.get(&other_client, &path).await.is_problem(404, "not-found");
+    server.stop().await;
+}
+
+/// The server stored a refusal under the idempotency key, and crashed before it blocked the order.
+#[tokio::test]
+async fn a_retry_blocks_an_order_whose_refusal_was_not_recorded() {
+    let home = ServerHome::new();
+    let mut body = withdrawal(&home);
+    body.sort_all_objects();
+    let request_sha256 = Digest::sha256(format!("POST /api/v1/transactions\n{body}").as_bytes());
+    home.with_bus(async |bus| {
+        let refused = Command::FinalizeTransfer { transfer: TransferId(Uuid::nil()) };
+        let mut request = Request::new(refused, Actor::Worker);
+        let caller = format!("user:{}", user("ian"));
+        request.idempotency = Some(IdempotencyKey { caller, key: "k".to_owned(), request_sha256 });
+        bus.execute(request).await.unwrap_err();
+    });
+    let server = home.serve().await;
+    for key in ["k", "another"] {
+        let response = server.post(&home.token("ian"), "/transactions", key, &body).await;
+        response.is_problem(422, "refused/transfer_state");
+        assert_eq!(response.body["blocked"], true);
+    }
+    server.stop().await;
+}
+
+/// The first order is refused by `decide`, and the others before that.
+#[tokio::test]
+async fn a_blocked_order_counts_once_against_the_daily_quota() {
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\ncreated_per_day = 2\n").await;
+    let ian = home.token("ian");
+    for (id, amount, status) in [("a", "0", 422), ("b", "1", 422), ("c", "1", 429), ("a", "0", 422)]
+    {
+        let body =
+            with(&with(&withdrawal(&home), "external_id", json!(id)), "amount", json!(amount));
+        let response = server.post(&ian, "/transactions", id, &body).await;
+        assert_eq!((response.status, response.body["blocked"] == true), (status, status == 422));
+    }
+    server.stop().await;
+}
+
+/// The policy of this server permits no book transfers.
+#[tokio::test]
+async fn a_refused_book_transfer_is_blocked() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let send =
+        async |key: &str, body: &Value| server.post(&ian, "/book-transfers", key, body).await;
+    let (_, other) = token_for_one_client(&home, &server).await;
+    let body = book_transfer(home.account, other, "5");
+    for key in ["first", "first", "second"] {
+        let response = send(key, &body).await;
+        response.is_problem(422, "refused/book_transfer_invalid");
+        assert_eq!(response.body["blocked"], true);
+        let path = format!("/book-transfers/{}", response.text("book_transfer_id"));
+        assert_eq!(server.get(&ian, &path).await.body["state"], "blocked");
+    }
+    let decoy = send("decoy", &with(&body, "order_date", json!(today().minus(1)))).await;
+    decoy.is_problem(422, "refused/external_id_conflict");
+    assert!(decoy.body["blocked"].is_null());
+    server.stop().await;
+}
+
+/// It could still be paid, or may be the date of an order that was, so it allows no refund.
+#[tokio::test]
+async fn an_order_that_the_log_cannot_take_is_refused_without_being_blocked() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let old = withdrawal(&home);
+    let refused = with(&old, "amount", json!("1"));
+    assert_eq!(server.post(&ian, "/transactions", "first", &refused).await.body["blocked"], true);
+    server.stop().await;
+    home.skip_eight_days();
+    let server = home.serve().await;
+    assert_eq!(server.post(&ian, "/transactions", "again", &refused).await.body["blocked"], true);
+    let pruned = with(&old, "external_id", json!("w-2"));
+    for (key, body) in
+        [("future", with(&pruned, "order_date", json!("2999-01-01"))), ("past", pruned)]
+    {
+        let response = server.post(&ian, "/transactions", key, &body).await;
+        response.is_problem(422, "refused/id_date");
+        assert!(response.body["blocked"].is_null(), "{response:?}");
+    }
     server.stop().await;
 }
 
@@ -199,15 +352,8 @@ async fn a_mistaken_field_is_named_and_changes_nothing() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let events = server.list(&ian, "/events?order=desc&limit=1").await;
-    for (field, value, blamed) in [
-        ("order_date", "2020-01-01", "order_date"),
-        ("order_date", "2999-01-01", "order_date"),
-        ("asset", "ethereum-dev/eth", "wallet_id"),
-    ] {
-        let mut order = payment(home.account, home.wallet, 5000, &home.allowed);
-        order[field] = value.into();
-        server.post(&ian, "/transactions", value, &order).await.is_invalid_field(blamed);
-    }
+    let order = with(&withdrawal(&home), "asset", json!("ethereum-dev/eth"));
+    server.post(&ian, "/transactions", "asset", &order).await.is_invalid_field("wallet_id");
     let positional = server.post(&ian, "/clients", "array", &json!(["user-1", null, null])).await;
     positional.is_problem(400, "malformed");
     let ghost =

@@ -201,6 +201,8 @@ fn needs_no_key(path: &str) -> bool {
         || path.starts_with("/api/v1/webhook-endpoints")
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")
+        || path.ends_with("/identity")
+        || path.ends_with("/payees")
         || ["/api/v1/me/email", "/api/v1/contacts/{id}", "/api/v1/approvals/{id}/contact"]
             .contains(&path)
 }

@@ -56,6 +56,7 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let dust = server.post(&ian, "/transactions", "dust", &body).await;
     dust.is_problem(422, "refused/amount_dust");
     body["amount"] = json!("1000000");
+    body["external_id"] = json!("corrected");
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;

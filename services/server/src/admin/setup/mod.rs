@@ -12,15 +12,16 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use reqwest::Url;
-use strongroom_api::config::Config;
+use strongroom_api::{config::Config, sign_in::Site};
 use strongroom_cli::{
     CliOutput, cant_read, cant_write,
     enrollment_file::{write_public, write_random_secret},
     read_json,
 };
+use strongroom_credentials::ServiceKind;
 use strongroom_domain::Network;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
@@ -43,6 +44,13 @@ pub(crate) struct ServerSetup {
     /// The console's public origin, such as https://custody.example. Passkeys are bound to it.
     #[arg(long)]
     origin: Option<String>,
+    /// The origin of the mirror at which approvers sign with passkeys, such as
+    /// https://approve.example. Required if a network has real funds.
+    ///
+    /// Passkeys for any other origin then can't vote, so a compromised server can't choose what
+    /// they sign.
+    #[arg(long)]
+    approval_origin: Option<String>,
     /// The log's database, as postgres://USER@HOST/DATABASE.
     ///
     /// The SQL that creates it is written to standard output. Default: an SQLite file in the data
@@ -122,6 +130,28 @@ impl ServerSetup {
         ))
     }
 
+    fn server_origin(&self) -> String {
+        self.origin.clone().unwrap_or_else(|| format!("http://localhost:{}", self.listen.port()))
+    }
+
+    /// Validates `--approval-origin`, and requires it if one of `networks` may have real funds.
+    fn checked_approval_origin(&self, networks: &[Network]) -> Result<Option<&str>> {
+        let Some(origin) = self.approval_origin.as_deref() else {
+            let Some(network) = networks.iter().find(|network| network.may_have_real_funds())
+            else {
+                return Ok(None);
+            };
+            bail!(
+                "{network} may have real funds, so approvers must not depend on this server's \
+                 pages: pass --approval-origin with the origin of a mirror (docs/operate/mirror.md)"
+            );
+        };
+        let server = self.server_origin();
+        Site::new(ServiceKind::Mirror, Some(origin), self.listen)?.require_other_host(&server)?;
+        ensure!(origin != server, "--approval-origin must be a mirror's origin, not this server's");
+        Ok(Some(origin))
+    }
+
     fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<()> {
         // Validate all arguments first, because a file written with a mistake would be kept.
         let enrollment_files = read_enrollment_files(&self.enrollment_files)?;
@@ -135,11 +165,17 @@ impl ServerSetup {
         }
         let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
         let config = path::absolute(&self.config.config)?;
-        let files = [
-            (config.with_file_name("governance.toml"), templates::governance(&enrollment_files)?),
+        let mirror = self.checked_approval_origin(&networks)?;
+        let governance = templates::governance(&enrollment_files, mirror)?;
+        let mut files = vec![
+            (config.with_file_name("governance.toml"), governance),
             (config.with_file_name("policy.toml"), templates::policy(&networks)?),
             (config.clone(), templates::settings(self, &enrollment_files, &nodes)),
         ];
+        if let Some(origin) = mirror {
+            let text = templates::mirror(&self.server_origin(), origin);
+            files.push((config.with_file_name("mirror.toml"), text));
+        }
         let directory = config.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
         for (path, text) in files {

@@ -8,7 +8,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use strongroom_cli::{enrollment_file::ApproverEnrollment, policy_file};
+use strongroom_cli::{
+    enrollment_file::{ApproverEnrollment, random_user},
+    policy_file,
+};
 use strongroom_domain::{Network, NetworkClass};
 
 use super::{NodeArgument, ServerSetup};
@@ -46,10 +49,15 @@ fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> 
     Ok(example.split_at(index.with_context(|| format!("the example lacks `{line}`"))?))
 }
 
-pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Result<String> {
+pub(super) fn governance(
+    enrollment_files: &[(PathBuf, EnrollmentFile)],
+    approval_origin: Option<&str>,
+) -> Result<String> {
     let (head, rest) = split_before(GOVERNANCE, "signers = ")?;
-    let (_, rest) = split_before(rest, "\n# Who must approve.")?;
+    let (_, rest) = split_before(rest, "\n# Where passkeys may vote.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
+    let origins = approval_origin.map(quoted).unwrap_or_default();
+    let rules = rules.replace(&quoted("https://approve.example"), &origins);
     let mut signers = String::new();
     let mut users = String::new();
     for (path, enrollment_file) in enrollment_files {
@@ -65,6 +73,30 @@ pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Resu
         };
     }
     Ok(format!("{head}\nsigners = [\n{signers}]{rules}{users}"))
+}
+
+/// Returns the `mirror.toml` of the mirror at `origin`, with the steps that remain after genesis.
+pub(super) fn mirror(server: &str, origin: &str) -> String {
+    let (server, origin, id) = (quoted(server), quoted(origin), random_user());
+    format!(
+        r#"# The mirror at which approvers sign (docs/operate/mirror.md). It belongs on another host, which the custody server's
+# operator can't access. After genesis:
+# 1. On that host, create `key` with `strongroom key new`, and fill in `genesis` below.
+# 2. Send this to POST /api/v1/approvals, with the public key and an expiry, and have the quorum run `strongroom approve`:
+#    {{"subject": {{"users": {{"enroll_service_account": {{"id": "{id}", "key": "PUBLIC_KEY",
+#      "roles": ["relay"], "scopes": [], "networks": [], "expires_at": "YYYY-MM-DDT00:00:00.000000Z"}}}}}}}}
+data = "/var/lib/strongroom-mirror"
+passphrase_file = "passphrase"
+server = {server}
+genesis = "GENESIS_HASH"    # from the approvers' records, not from the server
+service_account = "{id}"
+key = "key"
+
+[sign_in]
+origin = {origin}    # must be in `approval_origins`
+trusted_proxies = ["127.0.0.1/32"]    # the addresses of your proxies
+"#
+    )
 }
 
 pub(super) fn policy(networks: &[Network]) -> Result<String> {

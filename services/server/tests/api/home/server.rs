@@ -16,7 +16,7 @@ use super::{ServerHome, initialization::approval_key, seeded, template};
 /// A server in the test's process.
 pub(crate) struct Running {
     pub(crate) url: String,
-    monitor: SocketAddr,
+    pub(crate) monitor: SocketAddr,
     stop: oneshot::Sender<()>,
     end: oneshot::Receiver<Result<(), ServeError>>,
     client: reqwest::Client,

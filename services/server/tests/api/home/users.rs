@@ -100,7 +100,8 @@ impl ServerHome {
 
     /// Returns the invitations to the custody server and to the compliance server.
     pub(crate) fn invite_to_both(&self, name: &str) -> [String; 2] {
-        let invitations = Invitation::pair();
+        let [custody, compliance, _] = Invitation::for_each_service();
+        let invitations = [custody, compliance];
         let invitation = invitations[0].hash(ServiceKind::Custody);
         self.agree(vec![UserChange::Invite { user: user(name), invitation }]);
         invitations.map(|invitation| invitation.text().expose().to_owned())

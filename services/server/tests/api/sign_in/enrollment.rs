@@ -111,7 +111,7 @@ async fn all_invalid_invitations_get_the_same_response() {
     browser.cookie = attacker.cookie;
     browser.get("/me").await.is_problem(401, "unauthenticated");
     let mut details = Vec::new();
-    for wrong in [old.as_str(), &to_compliance, &"0".repeat(128), "nonsense", ""] {
+    for wrong in [old.as_str(), &to_compliance, &"0".repeat(192), "nonsense", ""] {
         let reply = browser.by_invitation(wrong).await;
         reply.is_problem(403, "invitation-refused");
         details.push(reply.body);
@@ -194,11 +194,14 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
 
 #[test]
 fn an_invitation_works_at_one_service_only() {
-    let [custody, compliance] = Invitation::pair();
-    let governance = custody.hash(ServiceKind::Custody);
-    assert_eq!(compliance.hash(ServiceKind::Compliance), governance);
-    assert_ne!(custody.hash(ServiceKind::Compliance), governance);
-    assert_ne!(compliance.hash(ServiceKind::Custody), governance);
+    let invitations = Invitation::for_each_service();
+    let services = [ServiceKind::Custody, ServiceKind::Compliance, ServiceKind::Mirror];
+    let governance = invitations[0].hash(ServiceKind::Custody);
+    for (invitation, own) in invitations.iter().zip(services) {
+        for service in services {
+            assert_eq!(invitation.hash(service) == governance, service == own);
+        }
+    }
 }
 
 #[test]

@@ -1,0 +1,29 @@
+//! The admin commands that `strongroom-server` and `strongroom-mirror` share. They work on a host's
+//! own files, and not through the API.
+//!
+//! # Example
+//!
+//! ```
+//! use strongroom_admin::OutputFile;
+//!
+//! let directory = tempfile::tempdir()?;
+//! let path = directory.path().join("backend.token");
+//! // A command that fails before it has written its output leaves no file behind.
+//! drop(OutputFile::create(&path)?);
+//! assert!(!path.exists());
+//! # Ok::<(), anyhow::Error>(())
+//! ```
+//!
+//! # Where to start
+//!
+//! - [`TokenCommand`]: issues, lists and revokes the API tokens of a [`TokenHost`].
+//! - [`OutputFile`]: a command's output, created before the command drops its privileges.
+
+mod output_file;
+mod reasons;
+mod token;
+
+pub use output_file::OutputFile;
+pub use token::{
+    DEFAULT_LIFETIME_DAYS, TokenCommand, TokenHost, TokenIssue, days_from_now, replay_governance,
+};

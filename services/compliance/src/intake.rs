@@ -17,8 +17,8 @@ use axum::{
     routing::post,
 };
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 use strongroom_api::{
+    application::personal_data::{StoredIdentity, StoredPayee},
     caller::{Caller, Credential},
     config::Limits,
     failure::ApiError,
@@ -42,7 +42,7 @@ use crate::{
     private::{GENERAL, Kind, Person, Record},
     reasons,
     retention::left_at,
-    travel::{Holder, Message, PayeeRequest, Task},
+    travel::{Holder, Message, Payee, PayeeRequest, Task},
 };
 
 /// How long a request waits for the log: once for a new client to appear, and again for the
@@ -76,13 +76,14 @@ struct RequestParties {
     client: ClientId,
 }
 
-async fn store_person(
+async fn set_client_identity(
     State(intake): State<Arc<Intake>>,
     Id(client): Id<ClientId>,
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
-) -> Result<Json<Value>, Problem> {
-    let (service_account, person) = intake.read::<Person>("store_person", socket, request).await?;
+) -> Result<Json<StoredIdentity>, Problem> {
+    let (service_account, person) =
+        intake.read::<Person>("set_client_identity", socket, request).await?;
     check_names(&person)?;
     let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_person(parties, &person));
@@ -90,17 +91,17 @@ async fn store_person(
     // Sending fails only during shutdown. After a restart, the job finds the name on its own.
     let _ = intake.new_names.send(NameItem::New(client.into()));
     let is_admitted = intake.is_admitted(client).await;
-    Ok(Json(json!({ "record": record, "admitted": is_admitted })))
+    Ok(Json(StoredIdentity { record, admitted: is_admitted }))
 }
 
-async fn store_payee(
+async fn add_payee(
     State(intake): State<Arc<Intake>>,
     Id(client): Id<ClientId>,
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<StoredPayee>, Problem> {
     let (service_account, mut payee) =
-        intake.read::<PayeeRequest>("store_payee", socket, request).await?;
+        intake.read::<PayeeRequest>("add_payee", socket, request).await?;
     // Normalize the address, so that another spelling can't bypass what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
     payee.address = address.map_err(|error| ApiError::Address(error.to_string()))?;
@@ -109,7 +110,7 @@ async fn store_payee(
     let record = Intake::run(&intake, client, move |intake| intake.add_payee(parties, payee));
     let record = record.await?;
     intake.wake_transfers(client);
-    Ok(Json(json!({ "record": record })))
+    Ok(Json(StoredPayee { record }))
 }
 
 fn check_names(person: &Person) -> Result<(), ApiError> {
@@ -132,12 +133,12 @@ fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
 }
 
 impl Intake {
-    /// Returns the routes `POST /api/v1/clients/{id}/person` and
+    /// Returns the routes `POST /api/v1/clients/{id}/identity` and
     /// `POST /api/v1/clients/{id}/payees`.
     pub fn router(self) -> Router {
         Router::new()
-            .route("/api/v1/clients/{id}/person", post(store_person))
-            .route("/api/v1/clients/{id}/payees", post(store_payee))
+            .route("/api/v1/clients/{id}/identity", post(set_client_identity))
+            .route("/api/v1/clients/{id}/payees", post(add_payee))
             .method_not_allowed_fallback(|| async { Problem(ApiError::Method) })
             .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
             .with_state(Arc::new(self))
@@ -241,7 +242,7 @@ impl Intake {
         parties: RequestParties,
         request: PayeeRequest,
     ) -> Result<Digest, ApiError> {
-        let payee = request.payee(&self.store.private, parties.client)?;
+        let payee = Payee::from_request(request, &self.store.private, parties.client)?;
         let mailbox = self.store.ids.payee(parties.client, payee.network, &payee.address);
         let mut is_first = true;
         for (commitment, record) in

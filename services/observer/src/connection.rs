@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     thread,
     time::{Duration, SystemTime},
@@ -72,6 +72,7 @@ struct ConnectionParts {
     streams: broadcast::Sender<Stream>,
     /// Whether the whole log has been read since startup.
     is_complete: Arc<AtomicBool>,
+    witnessed_size: Arc<AtomicU64>,
     /// Why the log can no longer be followed.
     stopped: watch::Receiver<Option<String>>,
 }
@@ -84,6 +85,7 @@ impl CustodyConnection {
         let copy = LogCopy::open(&data)?;
         let streams = copy.streams.clone();
         let is_complete = Arc::clone(&copy.is_complete);
+        let witnessed_size = Arc::clone(&copy.witnessed_size);
         let mut follower = Follower::open(copy, genesis)?;
         // Each runtime needs connections of its own.
         let new_client = || {
@@ -102,8 +104,16 @@ impl CustodyConnection {
         };
         let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
         following.map_err(LogFinding::unreadable)?;
-        let parts =
-            ConnectionParts { log, client, service_account, sign, streams, is_complete, stopped };
+        let parts = ConnectionParts {
+            log,
+            client,
+            service_account,
+            sign,
+            streams,
+            is_complete,
+            witnessed_size,
+            stopped,
+        };
         Ok(Self(Arc::new(Box::new(parts))))
     }
 
@@ -121,6 +131,11 @@ impl CustodyConnection {
             thread::sleep(POLL_INTERVAL);
         }
         Ok(())
+    }
+
+    /// Returns the size of the largest witnessed checkpoint that the server has presented.
+    pub(crate) fn witnessed_size(&self) -> u64 {
+        self.0.witnessed_size.load(Ordering::Relaxed)
     }
 
     /// Returns a handle to the verified part of the log.

@@ -6,11 +6,11 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 use strongroom_domain::{Digest, Stream};
-use strongroom_eventlog::export::RawEntry;
+use strongroom_eventlog::{WitnessPolicy, WitnessedCheckpoint, export::RawEntry};
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_replay::LogFinding;
 use tokio::sync::broadcast;
@@ -39,6 +39,8 @@ pub(crate) struct LogCopy {
     pub(crate) streams: broadcast::Sender<Stream>,
     /// Whether the copy has caught up with the custody server at least once.
     pub(crate) is_complete: Arc<AtomicBool>,
+    /// The size of the largest witnessed checkpoint since startup.
+    pub(crate) witnessed_size: Arc<AtomicU64>,
 }
 
 fn failed(error: &rusqlite::Error) -> LogFinding {
@@ -56,7 +58,13 @@ impl LogCopy {
         let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
         let db = Connection::open(data.join("log.db")).map_err(|error| failed(&error))?;
         db.execute_batch(SCHEMA).map_err(|error| failed(&error))?;
-        Ok(Self { db, batch: Vec::new(), streams, is_complete: Arc::default() })
+        Ok(Self {
+            db,
+            batch: Vec::new(),
+            streams,
+            is_complete: Arc::default(),
+            witnessed_size: Arc::default(),
+        })
     }
 
     fn read(&self, after: u64) -> Result<Vec<RawEntry>, rusqlite::Error> {
@@ -107,6 +115,15 @@ impl CopyStorage for LogCopy {
 
     fn discard_unstored(&mut self) {
         self.batch.clear();
+    }
+
+    fn witnessed(
+        &mut self,
+        checkpoint: &WitnessedCheckpoint,
+        _: &WitnessPolicy,
+    ) -> Result<(), LogFinding> {
+        self.witnessed_size.fetch_max(checkpoint.head().size, Ordering::Relaxed);
+        Ok(())
     }
 
     fn confirmed(&mut self) -> Result<(), LogFinding> {

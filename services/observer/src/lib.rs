@@ -12,6 +12,7 @@ mod copy;
 mod job;
 mod log_watch;
 pub mod reasons;
+mod witnessing;
 
 pub use config::ObserverConfig;
 pub use connection::{ConnectionSettings, CustodyConnection, read_copy};

@@ -20,7 +20,9 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job, reasons};
+use crate::{
+    ConnectionSettings, CustodyConnection, ObserverConfig, job, reasons, witnessing::Witnessing,
+};
 
 /// The subdirectory of `data` that holds the open alerts and the webhook outbox.
 const ALERTS_DIRECTORY: &str = "alerts";
@@ -140,6 +142,7 @@ impl<'a> LogWatch<'a> {
                 "the governance configuration doesn't give this service account the role observer, so it can only raise alerts"
             );
         }
+        worker.start(Witnessing(self.custody.clone()));
         let settings = self.config.observer;
         job::start(&mut worker, self.custody.clone(), self.nodes.clone(), settings);
         tracing::info!(networks = self.nodes.len(), "observing");

@@ -11,6 +11,11 @@ strongroom_domain::define_reasons! {
     log_verification_stopped() =
         "the log is invalid or can't be copied, so this service has exited",
         next "Check the service's output. If the log is invalid, stop the signers";
+    entry_unwitnessed(position: u64) =
+        "no witnessed checkpoint has covered entry {position} for minutes, so mirrors don't show it",
+        next "Check that enough signers are online. If they are, the custody server may be hiding \
+              entries from mirrors: stop the signers, and stop trading";
+    entries_witnessed() = "no entry is overdue for witnessing";
 
     // Findings about balances.
     unrecorded_balance_changes(network: Network, discrepancies: Vec<Reason>) =
@@ -53,6 +58,7 @@ strongroom_domain::define_reasons! {
     transaction_failed_in_block() = "it failed on chain";
     transaction_fee_differs(actual: AssetAmount, recorded: AssetAmount) =
         "its fee was {actual}, not {recorded}";
+    cpfp_child_not_in_block(child: &Txid) = "no block contains its CPFP child {child}";
 
     // State reasons.
     awaiting_next_block() = "waiting for the next block";

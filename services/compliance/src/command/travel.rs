@@ -19,7 +19,7 @@ use crate::{
     ComplianceStore,
     private::Person,
     server::{Config, TravelConfig, failed},
-    travel::{PayeeRequest, TrpClient},
+    travel::{Payee, PayeeRequest, TrpClient},
 };
 
 #[derive(Subcommand)]
@@ -153,7 +153,7 @@ impl PayeeArguments {
             travel_address: self.travel_address.clone(),
             contact: self.contact.clone(),
         };
-        let payee = request.payee(&store.private, client)?;
+        let payee = Payee::from_request(request, &store.private, client)?;
         let record = store.name(client, payee)?;
         stdout.json(&json!({ "record": record }))
     }

@@ -77,5 +77,5 @@ pub(super) async fn propose(
     let passkey = json!({
         "user": user, "key": key, "credential": credential, "rp_id": rp_id, "origin": origin,
     });
-    officer.submit("/api/v1/officer-passkeys", &passkey).await
+    officer.submit("/api/v1/approval-passkeys", &passkey).await
 }

@@ -19,7 +19,8 @@ mod tables;
 
 pub use disclosure::Recipient;
 pub use order::{DirectiveSignature, OfficerDirective};
-pub use record::{Disclosure, Hold, Kind, NotListed, Person, Record, RecordHead};
+pub use record::{Disclosure, Hold, Kind, NotListed, Record, RecordHead};
+pub use strongroom_api::application::personal_data::Person;
 pub use tables::{Row, Swap, Tables, open as open_tables};
 
 use keys::{PurposeKey, SubjectKeys, TableKey};

@@ -5,8 +5,11 @@ use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
-    Bytes, Digest, LogId, Refusal, State, SubjectId, Timestamp, UserId, approval_key::VoteEvidence,
-    governance::Role, policy::Quorums, subjects::Purpose,
+    Bytes, Digest, LogId, Refusal, State, SubjectId, Timestamp, UserId,
+    approval_key::VoteEvidence,
+    governance::{Role, SignaturePurpose},
+    policy::Quorums,
+    subjects::Purpose,
 };
 
 /// An action on personal data that requires the signatures of the compliance quorum.
@@ -91,9 +94,8 @@ impl OfficerDirective {
         let mut signed = BTreeSet::new();
         for DirectiveSignature { user, key, evidence } in signatures {
             let officer = governance.require_role(*user, Role::Approver).map_err(refused)?;
-            let approval_key = officer.approval_key(key);
-            if approval_key
-                .is_some_and(|key| key.verify(&self.text(governance.log, *user), evidence))
+            let approval_key = governance.signing_key(officer, key, SignaturePurpose::Compliance);
+            if approval_key.is_ok_and(|key| key.verify(&self.text(governance.log, *user), evidence))
             {
                 signed.insert(*user);
             }

@@ -70,26 +70,6 @@ pub enum Kind {
     AccessLog,
 }
 
-/// The identity of a natural person or company, as screened against sanctions lists.
-#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Person {
-    /// All known names, in any script. The first is the legal name, as `Family, Others`.
-    pub names: Vec<String>,
-    /// The year of birth.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub born: Option<u16>,
-    /// The country of residence or registration, as an ISO 3166-1 alpha-2 code.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub country: Option<String>,
-    /// Whether this is a legal person rather than a natural one.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_company: bool,
-    /// The lines of the postal address. The last one is the town.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lives_at: Vec<String>,
-}
-
 /// A legal hold, which retains a subject's data beyond its retention period. It is unrelated to a
 /// ledger hold on a balance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

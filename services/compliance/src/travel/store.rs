@@ -13,8 +13,8 @@ use crate::{
     private::{Person, Store, StoreError},
 };
 use rand::{Rng as _, rngs::OsRng};
-use serde::Deserialize;
 use serde_json::Value;
+use strongroom_api::application::personal_data::PayeeRequest;
 use strongroom_chains::{messages, min_payment};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
@@ -64,31 +64,15 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, StoreError> {
     Err(StoreError::Refused(reason.into()))
 }
 
-/// The beneficiary of an address that a client pays, as submitted by a command or a service
-/// account. At most one of `own`, `travel_address` and `contact` may be set.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PayeeRequest {
-    /// The address's network.
-    pub network: Network,
-    /// The destination address. The caller must convert it to its canonical form.
-    pub address: Address,
-    /// The payee's identity. Not needed with `own`.
-    pub person: Option<Person>,
-    /// Whether the address is the client's own self-hosted wallet.
-    #[serde(default)]
-    pub own: bool,
-    /// The travel address that the payee received from their VASP.
-    pub travel_address: Option<String>,
-    /// The payee's VASP, if it doesn't support TRP.
-    pub contact: Option<String>,
-}
-
-impl PayeeRequest {
-    /// Validates the request. For the client's own address, the person defaults to the client's
-    /// stored identity.
-    pub fn payee(self, private_store: &Store, client: ClientId) -> Result<Payee, StoreError> {
-        let Self { network, address, person, own, travel_address, contact } = self;
+impl Payee {
+    /// Validates a request, whose address must be in its canonical form. For the client's own
+    /// address, the person defaults to the client's stored identity.
+    pub fn from_request(
+        request: PayeeRequest,
+        private_store: &Store,
+        client: ClientId,
+    ) -> Result<Self, StoreError> {
+        let PayeeRequest { network, address, person, own, travel_address, contact } = request;
         let holder = match (own, travel_address, contact) {
             (true, None, None) => Holder::Client,
             (false, None, None) => Holder::Payee,
@@ -104,7 +88,7 @@ impl PayeeRequest {
             named => named,
         };
         match person.filter(|person| !person.names.is_empty()) {
-            Some(person) => Ok(Payee { network, address, person, holder }),
+            Some(person) => Ok(Self { network, address, person, holder }),
             None if own => refuse("the client's identity isn't stored: store it first"),
             None => refuse("the payee needs a name"),
         }

@@ -152,7 +152,7 @@ impl IntakeServer {
         for (number, role, scope) in [
             (ACCOUNTING, Role::Initiator, None),
             (VIEWER, Role::Viewer, None),
-            (PAYEES_ONLY, Role::Initiator, Some(label("store_payee"))),
+            (PAYEES_ONLY, Role::Initiator, Some(label("add_payee"))),
         ] {
             vasp.ledger.lock().await.enroll_service_account(
                 service_account_id(number),
@@ -225,13 +225,13 @@ async fn a_new_client_is_stored_once_and_admitted() {
     let clients = Some(ClientRules { classes, server_admits_for_s: Some(365 * DAY_S) });
     intake.vasp.change_rules(|rules| rules.clients = clients).await;
     let ada = person("Musterson, Ada");
-    assert_eq!(intake.post(NEW_CLIENT, "person", &ada).await.0, 404);
+    assert_eq!(intake.post(NEW_CLIENT, "identity", &ada).await.0, 404);
     intake.open_client().await;
-    let (status, first) = intake.post(NEW_CLIENT, "person", &ada).await;
+    let (status, first) = intake.post(NEW_CLIENT, "identity", &ada).await;
     assert_eq!(status, 200, "{first}");
-    let (_, second) = intake.post(NEW_CLIENT, "person", &ada).await;
+    let (_, second) = intake.post(NEW_CLIENT, "identity", &ada).await;
     assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
-    assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
+    assert_eq!(intake.post(NEW_CLIENT, "identity", &person("Other, Name")).await.0, 422);
     assert_eq!(persons(&intake.vasp.private, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let service_account = service_account_id(ACCOUNTING);
     let noted = AccessLogEntry::Stored {
@@ -260,9 +260,9 @@ async fn an_own_address_clears_a_waiting_withdrawal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
     let intake = IntakeServer::open().await;
-    let right_guess = intake.post(CLIENT, "person", &person("Smith, Alice")).await;
+    let right_guess = intake.post(CLIENT, "identity", &person("Smith, Alice")).await;
     assert_eq!(right_guess.1["code"], "subject_invalid");
-    assert_eq!(intake.post(CLIENT, "person", &person("Other, Name")).await, right_guess);
+    assert_eq!(intake.post(CLIENT, "identity", &person("Other, Name")).await, right_guess);
 
     intake.vasp.pay("Jones, Bob", Holder::Payee).await;
     let own = intake.own_address().await;
@@ -278,7 +278,7 @@ async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
     let now = clock::now();
     let record = Record::json(subject, Purpose::Identity, Kind::Person, now, &owner).unwrap();
     intake.vasp.private.add(NEW_CLIENT, &record, now).unwrap();
-    assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await, right_guess);
+    assert_eq!(intake.post(NEW_CLIENT, "identity", &person("Other, Name")).await, right_guess);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -287,7 +287,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     let alice = person("Smith, Alice");
     intake.vasp.close_client().await;
     intake.vasp.erase_what_is_due().await;
-    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "client_inactive");
+    assert_eq!(intake.post(CLIENT, "identity", &alice).await.1["code"], "client_inactive");
     let review_by = clock::now().plus_seconds(DAY_S);
     let status = ClientStatus::Active { class: label("basic"), review_by };
     let returns = SetClientStatus { clients: [CLIENT].into(), status, record: Digest([8; 32]) };
@@ -295,7 +295,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     ledger.pass_proposal(returns.into());
     drop(ledger);
     intake.vasp.catch_up().await;
-    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "subject_invalid");
+    assert_eq!(intake.post(CLIENT, "identity", &alice).await.1["code"], "subject_invalid");
     assert!(persons(&intake.vasp.private, CLIENT.into()).unwrap().0.is_empty());
 }
 
@@ -303,12 +303,12 @@ async fn a_service_account_cannot_revive_an_erased_person() {
 async fn only_an_initiators_fresh_signature_counts() {
     let intake = IntakeServer::open().await;
     intake.open_client().await;
-    let url = intake.url(NEW_CLIENT, "person");
+    let url = intake.url(NEW_CLIENT, "identity");
     let ada = person("Musterson, Ada");
     let at_custody_server = url.replace(&intake.origin, "http://localhost:3008");
     for (headers, status) in [
         (signed(ACCOUNTING, &at_custody_server, &ada), 401),
-        (signed(ACCOUNTING, &intake.url(CLIENT, "person"), &ada), 401),
+        (signed(ACCOUNTING, &intake.url(CLIENT, "identity"), &ada), 401),
         (signed(ACCOUNTING, &url, &person("Other, Name")), 401),
         (signed(0xee, &url, &ada), 401),
         (signed(VIEWER, &url, &ada), 403),
@@ -318,7 +318,7 @@ async fn only_an_initiators_fresh_signature_counts() {
     }
     assert_eq!(send(&url, &[], &ada).await.0, 401);
     for wrong in [json!({ "names": [] }), json!({ "name": "Ada" }), person(&"a".repeat(257))] {
-        assert_eq!(intake.post(NEW_CLIENT, "person", &wrong).await.0, 400, "{wrong}");
+        assert_eq!(intake.post(NEW_CLIENT, "identity", &wrong).await.0, 400, "{wrong}");
     }
     let headers = signed(ACCOUNTING, &url, &ada);
     assert_eq!(send(&url, &headers, &ada).await.0, 200);

@@ -22,6 +22,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_chains::check_ownership;
 use strongroom_chains_testkit::{
     Steps as _,
@@ -59,6 +60,7 @@ use strongroom_domain_testkit::{
     genesis::rule,
     names::{ANN, BEN, CLIENT, INITIATOR, clock, key_of, label, sign},
 };
+use strongroom_follower::NO_CHECKPOINT_YET;
 use strongroom_observer::{ConnectionSettings, CustodyConnection};
 use strongroom_secrets::{IfExists, Secret, WrappingPassphrase, write_durably};
 use strongroom_store::LogLocation;
@@ -203,7 +205,9 @@ async fn admit_client(State(ledger): State<SharedLedger>, Json(body): Json<Value
 
 /// Starts the stand-in custody server, and returns its origin.
 async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
+    let unwitnessed = async || Problem(ApiError::Unavailable(NO_CHECKPOINT_YET.to_owned()));
     let routes = Router::new()
+        .route("/checkpoint", get(unwitnessed))
         .route("/api/v1/log/entries", get(events))
         .route("/api/v1/screenings", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))

@@ -8,7 +8,7 @@ use crate::reasons;
 use std::{collections::BTreeMap, ops::Range};
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
-    Digest, Network, Reason, State, Timestamp, TransferId, Txid,
+    Amount, Digest, Network, Reason, State, Timestamp, TransferId, Txid,
     attestation::AttestedFact,
     fact_content,
     transfer::{Confirmed, ReturnPurpose, Transfer},
@@ -41,6 +41,11 @@ pub(super) struct TransferScratch {
 struct ClaimedPayment {
     network: Network,
     confirmed: Confirmed,
+    /// The fees of the payment and its CPFP child, which every reader of the log has compared with
+    /// their signed bytes. On UTXO networks, this is exactly what they cost.
+    signed_fee: Amount,
+    /// The CPFP child whose fee is a part of the reported one.
+    child: Option<Txid>,
     /// The confirmations that the policy requires.
     confirmations: u32,
     content: Digest,
@@ -137,7 +142,9 @@ impl Observer {
         scratch: &mut TransferScratch,
     ) -> Result<Option<Reason>, StepError> {
         let unchecked = scratch.payment.as_ref().filter(|_| !scratch.is_payment_on_chain);
-        let Some(ClaimedPayment { network, confirmed, confirmations, .. }) = unchecked else {
+        let Some(ClaimedPayment { network, confirmed, signed_fee, child, confirmations, .. }) =
+            unchecked
+        else {
             return Ok(None);
         };
         let Some(chain) = self.chains.get(network) else { return Ok(None) };
@@ -152,10 +159,10 @@ impl Observer {
             TransactionStatus::InBlock(Inclusion { succeeded: false, .. }) => {
                 reasons::transaction_failed_in_block()
             }
-            TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. })
-                if cost != *fee && confirmed.cpfp.is_none() =>
+            TransactionStatus::InBlock(Inclusion { cost, .. })
+                if cost.unwrap_or(*signed_fee) != *fee =>
             {
-                let asset = network.native_asset();
+                let (asset, cost) = (network.native_asset(), cost.unwrap_or(*signed_fee));
                 reasons::transaction_fee_differs(asset.amount(cost), asset.amount(*fee))
             }
             TransactionStatus::InBlock(inclusion)
@@ -163,10 +170,21 @@ impl Observer {
             {
                 reasons::block_unconfirmed(*confirmations)
             }
-            TransactionStatus::InBlock(_) => {
-                scratch.is_payment_on_chain = true;
-                return Ok(None);
-            }
+            TransactionStatus::InBlock(_) => match child {
+                // The server could name a cheaper child, which a later one has replaced.
+                Some(child)
+                    if !matches!(
+                        chain.node().status(child, block.height).await?,
+                        TransactionStatus::InBlock(_)
+                    ) =>
+                {
+                    reasons::cpfp_child_not_in_block(child)
+                }
+                Some(_) | None => {
+                    scratch.is_payment_on_chain = true;
+                    return Ok(None);
+                }
+            },
         };
         Ok(Some(reasons::confirmation_contradicted(transaction, block.height, *network, objection)))
     }
@@ -189,9 +207,18 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     let transfer = state.transfers.get(&id).filter(|transfer| transfer.batch().is_none())?;
     let Transfer::Confirmed(payment) = transfer else { return None };
     let network = payment.attempts.request.intent.network();
+    let complete = &payment.attempts.complete;
+    let child = payment.confirmed.cpfp.and_then(|child| complete.get(&child));
+    let child_fee = child.map_or(Amount::ZERO, |child| child.authorized.fee);
     Some(ClaimedPayment {
         network,
         confirmed: payment.confirmed.clone(),
+        signed_fee: complete
+            .get(&payment.confirmed.attempt)?
+            .authorized
+            .fee
+            .saturating_add(child_fee),
+        child: child.map(|child| child.signed.transaction.clone()),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, AttestedFact::Paid(id))?,
     })

@@ -16,6 +16,7 @@ use strongroom_domain::Network;
 /// crates in its own directory or a later one.
 const LAYERS: &[&str] = &[
     "tests",
+    "sdk",
     "sandbox",
     "services",
     "console",
@@ -75,8 +76,8 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
         &["strongroom-api", "strongroom-commands", "strongroom-signer", "strongroom-store", "axum"],
     ),
     ("observer", &["strongroom-api", "strongroom-commands", "strongroom-signer", "axum"]),
-    ("server", &["strongroom-signer", "strongroom-cqrs-es"]),
-    ("compliance", &["strongroom-signer", "strongroom-cqrs-es"]),
+    ("server", &["strongroom-signer"]),
+    ("compliance", &["strongroom-signer"]),
     (
         "lightning-gate",
         &["strongroom-api", "strongroom-commands", "strongroom-signer", "strongroom-store"],
@@ -94,14 +95,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
     ),
     (
         "mirror",
-        &[
-            "strongroom-commands",
-            "strongroom-rpc",
-            "strongroom-signer",
-            "strongroom-api",
-            "axum",
-            "kurrentdb",
-        ],
+        &["strongroom-keystore", "strongroom-server", "strongroom-signer", "cryptoki", "kurrentdb"],
     ),
 ];
 
@@ -563,8 +557,6 @@ fn every_file_begins_with_a_description() {
             !opens.is_some_and(|line| line.starts_with("//!"))
         })
         .map(|path| shown(path))
-        // Rust forbids `//!` in a file that another one includes.
-        .filter(|name| name != "projections/cqrs-es/tests/reports/movements.rs")
         .collect();
     assert!(silent.is_empty(), "without `//!` at the top: {silent:?}");
 }

@@ -19,7 +19,7 @@ use strongroom_projections::PROJECTIONS;
 use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
-/// The views of services/mirror/src/schema.sql, except the one that reports the age of the data.
+/// The views of services/mirror/src/postgres/schema.sql, except the one that reports the age of the data.
 const VIEWS: [&str; 10] = [
     "positions",
     "own_funds",
@@ -67,14 +67,14 @@ impl Mirror {
     fn reads(&self, pairs: &[RawEntry], more: &[&str]) -> (i32, String) {
         let export = self.directory.path().join("export.jsonl");
         fs::write(&export, export_bytes(pairs)).unwrap();
-        let arguments = ["read", export.to_str().unwrap(), "--genesis", &self.genesis];
+        let arguments = ["postgres", "read", export.to_str().unwrap(), "--genesis", &self.genesis];
         run(&[&arguments[..], &["--database", &self.database], more].concat())
     }
 
     /// Runs a query, and returns the result as sorted CSV.
     fn asks(&self, sql: &str, more: &[&str]) -> Vec<String> {
         let mut program = Command::new(crate::PROGRAM);
-        program.args(["query", sql, "--database", &self.database]).args(more);
+        program.args(["postgres", "query", sql, "--database", &self.database]).args(more);
         let done = program.output().unwrap();
         assert!(done.status.success(), "{sql}: {}", String::from_utf8_lossy(&done.stderr));
         let mut lines: Vec<_> =
@@ -116,10 +116,11 @@ fn a_result_names_the_log_that_it_is_computed_from() {
     let head = tree_head(&mirror.pairs);
     let sql = "SELECT DISTINCT log_size, log_root FROM positions;  ";
     assert_eq!(mirror.asks(sql, &[])[0], format!("{},{}", head.size, head.root));
-    let (_, output) = run(&["query", "SELECT 1 -- one", "--database", &mirror.database]);
+    let (_, output) =
+        run(&["postgres", "query", "SELECT 1 -- one", "--database", &mirror.database]);
     assert!(output.contains(&format!("{} entries of the log, root {}", head.size, head.root)));
     let later = (mirror.pairs.len() + 1).to_string();
-    let ask = ["query", "SELECT 1", "--at", &later, "--database", &mirror.database];
+    let ask = ["postgres", "query", "SELECT 1", "--at", &later, "--database", &mirror.database];
     let (exit_code, output) = run(&ask);
     assert!(exit_code != 0 && output.contains("has the entries 1 to"), "{output}");
 }
@@ -189,7 +190,8 @@ fn nothing_of_another_log_or_of_a_corrupt_one_is_stored() {
 fn each_row_has_a_receipt_that_outsiders_can_verify() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
-    let receipt = |entry: &str| run(&["receipt", entry, "--database", &mirror.database]);
+    let receipt =
+        |entry: &str| run(&["postgres", "receipt", entry, "--database", &mirror.database]);
     let (exit_code, output) = receipt("1");
     assert_eq!(exit_code, code(Fault::NotThere), "{output}");
     let file = mirror.directory.path().join("checkpoint");
@@ -209,6 +211,21 @@ fn each_row_has_a_receipt_that_outsiders_can_verify() {
         let proven = output.parse::<Receipt>().unwrap().verify(&witness_policy()).unwrap();
         assert_eq!(proven.position().to_string(), entry);
     }
+}
+
+#[test]
+fn a_checkpoint_beyond_the_served_log_is_kept_as_evidence() {
+    let mirror = Mirror::new();
+    let file = mirror.directory.path().join("checkpoint");
+    fs::write(&file, cosigned(tree_head(&mirror.pairs), [1, 2, 3]).to_string()).unwrap();
+    let size = mirror.pairs.len();
+    let (exit_code, output) =
+        mirror.reads(&mirror.pairs[..size - 1], &["--checkpoint", file.to_str().unwrap()]);
+    assert_eq!(exit_code, code(Fault::Truncated), "{output}");
+    assert_eq!(
+        mirror.asks("SELECT size FROM log.checkpoints", &[]),
+        [size.to_string(), "size".into()]
+    );
 }
 
 /// A malicious server can hide new entries, but not that the last cosignature is old.
@@ -273,7 +290,7 @@ fn a_pooler_is_refused() {
         let length = u32::try_from(fields.len() + 4).unwrap().to_be_bytes();
         client.write_all(&[b"E".as_slice(), &length, fields].concat()).unwrap();
     });
-    let (exit_code, output) = run(&["query", "SELECT 1", "--database", &url]);
+    let (exit_code, output) = run(&["postgres", "query", "SELECT 1", "--database", &url]);
     assert_eq!(exit_code, code(Fault::Unreadable), "{output}");
     assert!(output.contains("a pooler such as PgBouncer"), "{output}");
     answering.join().unwrap();

@@ -4,7 +4,7 @@
 //! An entry's inclusion proof is assembled from *tiles*: runs of up to 256 adjacent hashes on one
 //! level of the Merkle tree. The lowest level holds the hashes of entries.
 
-use crate::database::{Database, integer};
+use super::database::{Database, integer};
 use strongroom_eventlog::{
     Digest, NoteError, PolicyTextError, Receipt, Tile, Tiles, WitnessPolicy, leaf_hash,
     tree::{TILE_WIDTH, inclusion_tiles, prove_inclusion},
@@ -28,7 +28,7 @@ pub(crate) fn for_position(database: &mut Database, position: u64) -> Result<Rec
     let query = sqlx::query_as(CHECKPOINT).bind(integer(position));
     let checkpoint: Option<(i64, String, String)> =
         database.run(async |db| query.fetch_optional(db).await)?;
-    let advice = "no checkpoint covers the entry yet: `follow` a server, or `read` one";
+    let advice = "no checkpoint covers the entry yet: run `postgres follow`, or `postgres read --checkpoint`";
     let (size, note, policy) = checkpoint.ok_or_else(|| missing(advice))?;
     let size = size.unsigned_abs();
     let mut tiles = Tiles::new();

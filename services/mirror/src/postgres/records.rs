@@ -3,7 +3,7 @@
 //! At startup, the follower re-verifies and re-adds all stored entries, which rebuilds the tree and
 //! the projections in memory. `discard_unstored` then keeps those entries from being stored twice.
 
-use crate::database::{self, Batch, Database, integer};
+use super::database::{self, Batch, Database, integer};
 use std::{cmp::Reverse, mem};
 use strongroom_domain::Digest;
 use strongroom_eventlog::{

@@ -3,7 +3,7 @@
 --
 -- Begin with the views in the schema `public`: `status`, `positions`, `own_funds`, `coverage`, `movements`, `segregation`,
 -- `reconciliation`, `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
---   entry      the newest entry of the log that the row comes from: `strongroom-mirror receipt ENTRY` proves it
+--   entry      the newest entry of the log that the row comes from: `strongroom-mirror postgres receipt ENTRY` proves it
 --   log_size   how many entries of the log were read for this result
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
 --
@@ -134,7 +134,7 @@ COMMENT ON COLUMN coverage.own_funds IS 'The house accounts, before network fees
 COMMENT ON COLUMN coverage.ratio IS 'held divided by owed. Own funds raise it above 1. Empty if clients are owed nothing.';
 
 CREATE VIEW movements AS
-SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account,
+SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL OR t.type = 'contract_call' THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account,
   (SELECT a.kind FROM projections.accounts a WHERE a.account = t.account) AS account_kind, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
@@ -254,7 +254,7 @@ DO $$ BEGIN
   EXECUTE format('REVOKE TEMPORARY ON DATABASE %I FROM PUBLIC', current_database());
 END $$;
 DO $$ BEGIN
-  -- So that `strongroom-mirror query` can act as an analyst.
+  -- So that `strongroom-mirror postgres query` can act as an analyst.
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     EXECUTE format('GRANT strongroom_analyst TO %I', current_user);
   END IF;

@@ -1,9 +1,9 @@
-//! The regulator's own database, which has a single writer and any number of readers.
+//! The PostgreSQL database, which has a single writer and any number of readers.
 //!
 //! Projections can be queried as of any entry, so rows are never overwritten. Instead, each version
 //! of a row records the range of entries for which it is valid, in `since` and `until`.
 
-use crate::schema;
+use super::schema;
 use sqlx::{
     AssertSqlSafe, ConnectOptions as _, Connection as _, Postgres, Row as _,
     postgres::{PgArguments, PgConnectOptions, PgConnection},
@@ -266,9 +266,27 @@ pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sql
              SELECT * FROM json_populate_recordset(null::history.\"{projection}\", $1::json)"
         );
         let new = serde_json::to_string(&new).map_err(|error| sqlx::Error::Encode(error.into()))?;
-        // PostgreSQL can't store NUL in text, and one in a user's comment must not halt the mirror.
-        let new = new.replace("\\u0000", "\\ufffd");
-        sqlx::query(AssertSqlSafe(add)).bind(new).execute(&mut *transaction).await?;
+        sqlx::query(AssertSqlSafe(add)).bind(without_nul(&new)).execute(&mut *transaction).await?;
     }
     transaction.commit().await
+}
+
+/// Replaces each NUL in the strings of `json` with U+FFFD. PostgreSQL can't store NUL in text, and one
+/// in a user's comment must not stop the import.
+fn without_nul(json: &str) -> String {
+    // Escaped backslashes are set aside first, because the text after one isn't an escape.
+    let parts = json.split(r"\\").map(|part| part.replace(r"\u0000", r"\ufffd"));
+    parts.collect::<Vec<_>>().join(r"\\")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_a_real_nul_is_replaced() {
+        for text in ["a\0b", r"\u0000", r"\\u0000", "\\\0", "\\\\\0\\u0000\0", "\"\0"] {
+            let json = super::without_nul(&serde_json::to_string(text).unwrap());
+            let stored: String = serde_json::from_str(&json).unwrap();
+            assert_eq!(stored, text.replace('\0', "\u{fffd}"));
+        }
+    }
 }

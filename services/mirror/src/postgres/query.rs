@@ -1,9 +1,7 @@
 //! Runs an SQL query and prints the result as CSV, with the size and age of the log behind it.
 
-use crate::{
-    database::{Database, failed},
-    note, write_output,
-};
+use super::database::{Database, failed};
+use crate::output::{note, write_output};
 use futures::TryStreamExt as _;
 use sqlx::postgres::PgConnection;
 use strongroom_replay::LogFinding;

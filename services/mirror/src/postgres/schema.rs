@@ -1,4 +1,4 @@
-//! The database schema: the tables in `services/mirror/src/schema.sql`, plus one history table per
+//! The database schema: the tables in `schema.sql`, plus one history table per
 //! projection that holds every version of its rows.
 //!
 //! A version is valid from the entry `since` up to, but not including, the entry `until`, so each

@@ -1,0 +1,38 @@
+//! `strongroom-mirror ask-name`: has the institution record a regulator's request for a client's name.
+
+use clap::Args;
+use serde_json::{Value, json};
+use strongroom_domain::AccountId;
+use strongroom_replay::LogFinding;
+use uuid::Uuid;
+
+use crate::{output::write_output, postgres::Login};
+
+#[derive(Args)]
+pub(crate) struct AskName {
+    /// The account's ID.
+    account: AccountId,
+    /// The reason, in 1 to 500 bytes. Omit personal data: it can never be deleted from the log.
+    #[arg(long)]
+    reason: String,
+    #[command(flatten)]
+    login: Login,
+}
+
+impl AskName {
+    /// Sends the request, and prints the position of the entry that records it.
+    pub(crate) fn run(&self) -> Result<(), LogFinding> {
+        let server = self.login.open()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(LogFinding::unreadable)?;
+        let path = format!("/api/v1/accounts/{}/name-requests", self.account);
+        let idempotency_key = Uuid::now_v7().to_string();
+        let body = json!({ "reason": self.reason });
+        let recorded = runtime.block_on(server.post(&path, &idempotency_key, &body));
+        let position =
+            recorded.map_err(LogFinding::unreadable)?.get("position").and_then(Value::as_u64);
+        let position = position
+            .ok_or_else(|| LogFinding::unreadable("the server's response has no log position"))?;
+        write_output(format!("The request is entry {position} of the log.\n").as_bytes())
+    }
+}

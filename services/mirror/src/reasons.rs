@@ -1,0 +1,38 @@
+//! Why a mirror can't follow the log, or has halted. None of them is ever stored in the log.
+
+use strongroom_domain::{Digest, Reason};
+
+strongroom_domain::define_reasons! {
+    mirror_current() = "the mirror is up to date";
+    no_order_repeated() = "no order has recently repeated an external ID";
+    order_repeated(repetition: &str, original: &str) =
+        "order {repetition} repeats the external ID of order {original}, which an honest custody \
+         server never accepts",
+        next "Reject or stop it, and treat the custody server as compromised";
+
+    // The mirror retries, and becomes stale if these last.
+    upstream_unavailable() = "the custody server is unavailable";
+    served_checkpoint_malformed() = "the custody server's checkpoint is malformed";
+    served_checkpoint_unwitnessed(cause: Reason) =
+        "the custody server's checkpoint isn't witnessed: {cause}";
+    served_checkpoint_outdated(size: u64, own: u64) =
+        "the custody server's checkpoint covers {size} entries, but the mirror already has {own}";
+    served_entries_missing(size: u64, served: u64) =
+        "the checkpoint covers {size} entries, but the custody server serves only {served}";
+    served_entry_invalid() = "the custody server serves an entry that can't be accepted";
+    served_entries_unwitnessed(size: u64) =
+        "the entries that the custody server serves don't match its checkpoint of {size} entries";
+    served_history_abandoned(rollback: u32) =
+        "it belongs to a history without rollback {rollback}, which this mirror has accepted";
+    mirror_disk_full(downloaded: u64, size: u64) =
+        "the mirror's disk is nearly full after {downloaded} of the checkpoint's {size} entries";
+    served_genesis_differs(served: Digest) =
+        "the custody server serves another log, whose genesis hash is {served}";
+
+    // The mirror halts.
+    witnessed_fork(size: u64) = "witnesses have cosigned two different histories of {size} entries";
+    served_fork(position: u64) =
+        "the custody server now serves a history without the witnessed entry {position}";
+    witnessed_entry_unlawful() = "witnesses have cosigned an entry that breaks a rule";
+    halted_before_restart() = "it was halted before this start";
+}

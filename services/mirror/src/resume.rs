@@ -1,0 +1,234 @@
+//! `strongroom-mirror resume`: ends a halt, if the server again serves the mirror's own history, or
+//! one that a quorum has rolled back.
+//!
+//! The file `halted` goes last, so after a crash the mirror is still halted, and the command can be
+//! repeated. Nothing that the server sends here is stored: `serve` fetches it again, once witnessed.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, BufWriter, Seek as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use strongroom_api::application::outbox;
+use strongroom_chains::verify_next;
+use strongroom_domain::{Command, RecordedEntry, State, governance::LogRolledBack};
+use strongroom_eventlog::{
+    EntryRef, Position,
+    export::{ExportReader, ExportWriter, RawEntry},
+};
+use strongroom_follower::Client;
+use strongroom_secrets::{
+    IfExists, Secret, make_private_directory, read_secret, sync_directory, write_durably,
+};
+use strongroom_service::clock;
+use strongroom_store::{PAGE_LIMIT, ReadLog, Record, SqliteLog, copy::append_export};
+use strongroom_webhooks::{Outbox, Webhooks};
+
+use crate::{config::MirrorConfig, data_directory::DataDirectory, output::print_line};
+
+const ADVICE: &str = "The mirror stays halted. Keep its data directory as evidence, and treat the \
+                      custody server as compromised (docs/operate/mirror.md)";
+
+/// Ends the halt. `accepted` is the number of the rollback that the operator has agreed to.
+pub(crate) async fn run(config: &MirrorConfig, accepted: Option<u32>) -> Result<()> {
+    let directory = DataDirectory::open(&config.data)?;
+    let _lock = directory.lock()?;
+    let Some(reason) = directory.halt_reason()? else {
+        return print_line("The mirror isn't halted, so nothing was changed.");
+    };
+    print_line(&format!("The mirror has halted: {reason}"))?;
+    let passphrase = read_secret(&config.passphrase_file)?;
+    let server = config.upstreams(&passphrase)?.custody;
+    let log = directory.open_log()?;
+    let shared = shared_length(&log, &server).await?;
+    let evidence = if shared == log.head().position.get() {
+        print_line("The custody server serves every entry that the mirror has.")?;
+        new_evidence_directory(&directory)?
+    } else {
+        let number = review_rollback(&directory, &log, &server, shared).await?;
+        ensure!(
+            accepted == Some(number),
+            "nothing was changed. Confirm the rollback with its approvers, not through the custody \
+             server, and then add `--accept-rollback {number}`"
+        );
+        let evidence = new_evidence_directory(&directory)?;
+        export(&log, u64::MAX, File::create_new(evidence.join("log.jsonl"))?).await?.sync_all()?;
+        sync_directory(&evidence)?;
+        directory.accept_rollback(number)?;
+        truncate(&directory, &passphrase, log, shared).await?;
+        evidence
+    };
+    fs::rename(directory.halted(), evidence.join("halted"))?;
+    sync_directory(&evidence)?;
+    sync_directory(directory.path())?;
+    print_line(&format!("The halt has ended: start the mirror. Keep {}.", evidence.display()))
+}
+
+/// Returns the entry after position `after`, as the server serves it.
+async fn served_after(server: &Client, after: u64) -> Result<Option<RawEntry>> {
+    Ok(server.entries(after, 0).await?.into_iter().next())
+}
+
+/// Returns how many of the log's first entries the server serves too. Each entry commits to all
+/// earlier ones, so a binary search suffices.
+async fn shared_length(log: &SqliteLog, server: &Client) -> Result<u64> {
+    let (mut shared, mut at_most) = (0_u64, log.head().position.get());
+    // After a spurious halt, the first probe is the only one.
+    let mut probe = at_most;
+    while shared < at_most {
+        let before = probe.saturating_sub(1);
+        let own = log.read_from(Position::new(probe).context("the log is too long")?, 1).await?;
+        let theirs = served_after(server, before).await?;
+        if own.first().zip(theirs).is_some_and(|(own, theirs)| own.bytes == theirs.entry) {
+            shared = probe;
+        } else {
+            at_most = before;
+        }
+        probe = shared.midpoint(at_most).saturating_add(1);
+    }
+    Ok(shared)
+}
+
+/// Verifies that the server's entry after the first `shared` is a rollback, describes it to the
+/// operator, and returns its number.
+async fn review_rollback(
+    directory: &DataDirectory,
+    log: &SqliteLog,
+    server: &Client,
+    shared: u64,
+) -> Result<u32> {
+    let (first, last) = (shared.saturating_add(1), log.head().position.get());
+    let Some(theirs) = served_after(server, shared).await? else {
+        bail!("the custody server has only {shared} of the {last} witnessed entries. {ADVICE}");
+    };
+    let mut state = State::default();
+    replay(log, &mut state, shared).await?;
+    let differs = format!("the custody server serves another entry {first} than the mirror has");
+    let recorded = match verify_next(&state, &theirs) {
+        Ok(recorded) => recorded,
+        Err(error) => {
+            bail!("{differs}, and it is invalid: {}. {ADVICE}", error.to_string().escape_debug())
+        }
+    };
+    let Command::RollBackLog(LogRolledBack { rollback, signatures }) = recorded.command else {
+        bail!("{differs}, and it isn't a rollback. {ADVICE}");
+    };
+    let kept_until = state.time;
+    replay(log, &mut state, last).await?;
+    // Otherwise, the server could bring back a rollback that a later one has abandoned.
+    let (number, current) = (rollback.number, state.governance.in_force()?.rollbacks);
+    // The same number may be accepted again, after a crash.
+    let current = current.max(directory.accepted_rollback()?.saturating_sub(1));
+    ensure!(
+        number > current,
+        "{differs}: rollback {number}, although the mirror's log has reached number {current}. \
+         {ADVICE}"
+    );
+    let approvers: Vec<_> = signatures.iter().map(|signature| signature.user.to_string()).collect();
+    print_line(&format!(
+        "A quorum has signed rollback {number}, which continues the log from entry {shared}.\n\
+         Approvers:  {}\n\
+         Abandoned:  the mirror's entries {first} to {last}, written from {kept_until} to {}\n\
+         The quorum knew of entries up to {}. Every event and posting that the mirror has published \
+         from the abandoned entries becomes void, and no webhook reports that.",
+        approvers.join(", "),
+        state.time,
+        rollback.abandoned.position,
+    ))?;
+    Ok(number)
+}
+
+/// Calls `each` with the entries after position `after`, up to position `until`.
+async fn each_record(
+    log: &SqliteLog,
+    mut after: Position,
+    until: u64,
+    mut each: impl FnMut(&Record) -> Result<()>,
+) -> Result<()> {
+    while after.get() < until.min(log.head().position.get()) {
+        let page = log.read_from(after.next().context("the log is too long")?, PAGE_LIMIT).await?;
+        for record in page.iter().take_while(|record| record.entry.position.get() <= until) {
+            each(record)?;
+            after = record.entry.position;
+        }
+    }
+    Ok(())
+}
+
+/// Advances `state` to position `until`. The mirror verified these entries before it stored them.
+async fn replay(log: &SqliteLog, state: &mut State, until: u64) -> Result<()> {
+    each_record(log, state.head.position, until, |record| {
+        let entry = EntryRef::parse(&record.bytes)?;
+        Ok(state.evolve(&RecordedEntry::read(&entry, record.leaf(), &record.payload)?)?)
+    })
+    .await
+}
+
+/// Writes the entries up to position `until` to `file`, in the format of an export.
+async fn export(log: &SqliteLog, until: u64, file: File) -> Result<File> {
+    let mut writer = ExportWriter::new(BufWriter::new(file));
+    let write = |record: &Record| Ok(writer.write(&record.bytes, &record.payload)?);
+    each_record(log, Position::START, until, write).await?;
+    Ok(writer.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?)
+}
+
+/// Creates a directory for this halt, with a copy of the mirror's last checkpoint. The original stays,
+/// because it also records that the mirror has served before.
+fn new_evidence_directory(directory: &DataDirectory) -> Result<PathBuf> {
+    let evidence = directory.evidence().join(clock::now().to_string().replace(':', "-"));
+    make_private_directory(&directory.evidence())?;
+    make_private_directory(&evidence)?;
+    if directory.checkpoint().try_exists()? {
+        let checkpoint = fs::read(directory.checkpoint())?;
+        write_durably(&evidence.join("checkpoint"), &checkpoint, IfExists::Keep)?;
+    }
+    sync_directory(&directory.evidence())?;
+    sync_directory(directory.path())?;
+    Ok(evidence)
+}
+
+/// Removes the entries after the first `shared`, and everything that was derived from them.
+///
+/// The log goes last. Once it is deleted, a crash leaves some of the shared entries, so the next run
+/// only ends the halt, and `serve` fetches the rest.
+async fn truncate(
+    directory: &DataDirectory,
+    passphrase: &Secret,
+    log: SqliteLog,
+    shared: u64,
+) -> Result<()> {
+    let mut kept = export(&log, shared, tempfile::tempfile_in(directory.path())?).await?;
+    kept.rewind()?;
+    drop(log);
+    let (state, _) = directory.open_state(passphrase).await?;
+    let webhooks = Webhooks::new(Vec::new(), Outbox::open(&directory.webhooks())?);
+    // With the rollback's own position, a single abandoned entry would keep its messages. This way,
+    // those of the last shared entry may be delivered again.
+    outbox::rewind_after_rollback::<anyhow::Error>(&webhooks, &state, shared).await?;
+    remove_if_present(&directory.snapshot())?;
+    remove_database(directory, &directory.read_model())?;
+    remove_database(directory, &directory.log())?;
+    let log = directory.open_log()?;
+    Ok(append_export(ExportReader::new(BufReader::new(kept)), &log, |_| ()).await?)
+}
+
+/// Durably deletes an SQLite database. The main file goes first, because it is corrupt without its
+/// write-ahead log, whereas SQLite discards a write-ahead log that has no database.
+fn remove_database(directory: &DataDirectory, path: &Path) -> Result<()> {
+    for suffix in ["", "-wal", "-shm"] {
+        let mut name = path.as_os_str().to_owned();
+        name.push(suffix);
+        remove_if_present(Path::new(&name))?;
+        sync_directory(directory.path())?;
+    }
+    Ok(())
+}
+
+fn remove_if_present(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result.with_context(|| format!("can't delete {}", path.display())),
+    }
+}

@@ -37,9 +37,11 @@ pub struct Invitation {
     /// The invitation's hash, which the governance configuration records.
     hash: String,
     /// The secret for the custody server.
-    custody: String,
+    pub custody: String,
     /// The secret for the compliance server.
     pub compliance: String,
+    /// The secret for a mirror.
+    pub mirror: String,
 }
 
 impl Desk {
@@ -55,6 +57,8 @@ impl Desk {
         let compliance = custody.with_extension("compliance");
         let mut invite = self.binaries.cli();
         invite.arg("invite").arg("--out").arg(&custody).arg("--compliance-out").arg(&compliance);
+        let mirror = custody.with_extension("mirror");
+        invite.arg("--mirror-out").arg(&mirror);
         let output = invite.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
         let response: Value = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -63,11 +67,12 @@ impl Desk {
             hash: text(&response, "invitation_sha256"),
             custody: read(custody),
             compliance: read(compliance),
+            mirror: read(mirror),
         }
     }
 
-    /// Invites an enrolled user to both the custody server and the compliance server.
-    pub fn invite_to_both(&self, user: &str) -> Invitation {
+    /// Invites an enrolled user to the custody server, the compliance server and mirrors.
+    pub fn invite_everywhere(&self, user: &str) -> Invitation {
         let invitation = self.invitation();
         self.change_users(&json!({"invite": {"user": user, "invitation": invitation.hash}}));
         invitation
@@ -75,7 +80,7 @@ impl Desk {
 
     /// Invites an enrolled user to the custody server, and returns the invitation's secret.
     pub fn invite(&self, user: &str) -> String {
-        self.invite_to_both(user).custody
+        self.invite_everywhere(user).custody
     }
 
     /// Approves each approval key that a user or the compliance server has proposed, as two

@@ -15,6 +15,7 @@ pub mod installed;
 pub mod invitations;
 pub mod journey;
 pub mod logged;
+pub mod mirror_lag;
 pub mod patroni;
 pub mod reasons;
 pub mod regtest;

@@ -59,6 +59,20 @@ impl LogReader {
         Self { log: log.expect("a log"), read: 0 }
     }
 
+    /// Returns the position and the time of each entry after `position`, in microseconds since 1970.
+    pub(crate) fn times_after(&self, position: u64) -> Vec<(u64, u64)> {
+        let sql = "SELECT entry FROM entries WHERE position > ?1 ORDER BY position";
+        let mut statement = self.log.prepare(sql).expect("a statement");
+        let after = i64::try_from(position).expect("a position");
+        let rows = statement.query_map([after], |row| row.get::<_, Vec<u8>>(0)).expect("rows");
+        let times = rows.map(|bytes| {
+            let bytes = bytes.expect("a row");
+            let entry = EntryRef::parse(&bytes).expect("an entry");
+            (entry.position.get(), entry.time.micros())
+        });
+        times.collect()
+    }
+
     /// Calls `each` with every event that is new since the last call, and with its time in
     /// microseconds since 1970.
     pub(crate) fn read_new(&mut self, mut each: impl FnMut(u64, LoggedEvent)) {

@@ -207,6 +207,17 @@ impl Withdrawals {
         futures::stream::iter(0..count).for_each_concurrent(clients, request).await;
     }
 
+    /// Creates `count` clients, each with an account and a deposit address in `wallet`.
+    pub async fn create_clients(&self, wallet: &str, count: usize, concurrency: usize) {
+        let path = &format!("/wallets/{wallet}/addresses");
+        let create = |number| async move {
+            let request = json!({ "external_id": format!("user-{number}") });
+            let client = self.post("/clients", &request, &self.initiator).await;
+            self.post(path, &json!({ "client_id": client["id"] }), &self.initiator).await;
+        };
+        futures::stream::iter(0..count).for_each_concurrent(concurrency, create).await;
+    }
+
     /// Returns the wallet and account that the withdrawals are paid from.
     pub const fn custody(&self) -> &Custody {
         &self.custody

@@ -16,10 +16,11 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
+use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ApiResponse, Client};
-use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::reasons::has_reason;
+use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
+use strongroom_sandbox::reasons::{has_code, has_reason};
 use strongroom_sandbox::regtest::{ports::free_port, serve_json};
 use strongroom_secrets::read_secret;
 use tempfile::TempDir;
@@ -51,9 +52,18 @@ impl Sandbox {
         Self { directory, port, token: token.to_owned() }
     }
 
-    /// Returns a client that reaches the API through the proxy.
+    /// Returns a client that reaches the mirror through the proxy.
     fn api(&self) -> Client {
-        let token_file = self.directory.path().join(".strongroom/users/initiator.token");
+        self.client("mirror/api.token")
+    }
+
+    /// Returns a client that reaches the custody server through the proxy.
+    fn custody(&self) -> Client {
+        self.client("users/initiator.token")
+    }
+
+    fn client(&self, token_file: &str) -> Client {
+        let token_file = self.directory.path().join(".strongroom").join(token_file);
         Client::new(&format!("http://localhost:{}", self.port), &token_file)
     }
 
@@ -202,6 +212,7 @@ fn bad_input_is_refused(sandbox: &Sandbox, address: &str) {
         ("reorg", json!({ "network": "ethereum-dev" }), "depth"),
         ("fees", json!({ "network": "ethereum-dev", "fee_rate": "high" }), "fee_rate"),
         ("settings", json!({ "mining": false }), "mining"),
+        ("settings", json!({ "lie": "weather" }), "lie"),
     ];
     for (name, body, field) in cases {
         let response = sandbox.control(name, &body);
@@ -359,6 +370,56 @@ fn alice_approves_through_graphql(sandbox: &Sandbox, proposal: &Value) {
     assert!(approval["votes"].as_array().unwrap().contains(&own), "{approval}");
 }
 
+fn lie(sandbox: &Sandbox, name: &str) {
+    assert_eq!(sandbox.control("settings", &json!({ "lie": name })).ok()["lie"], name);
+}
+
+/// Checks that each forged log reaches the check that it is meant to test. `examples/exchange`'s
+/// tests cover what an integration makes of the lies.
+fn forged_logs_fail_for_the_right_reason(sandbox: &Sandbox, address: &str) {
+    for (name, problem) in [
+        ("amount", "don't match its checkpoint"),
+        ("hidden_entry", "isn't witnessed"),
+        ("invented_entry", "isn't witnessed"),
+        ("fork", "serves a history without"),
+    ] {
+        lie(sandbox, name);
+        sandbox.custody().post("/clients", &json!({ "external_id": name })).ok();
+        if name == "amount" {
+            sandbox.control("fund", &fund("litecoin-regtest/ltc", address, "1")).ok();
+        }
+        let shows = |status: &Value| status["problem"].to_string().contains(problem);
+        sandbox.api().wait("/mirror", TIMEOUT, shows);
+    }
+    lie(sandbox, "none");
+}
+
+/// The server must really log the false confirmation, and really try to log the false failure.
+fn false_outcomes_lack_attestations(sandbox: &Sandbox) {
+    let api = sandbox.api();
+    lie(sandbox, "confirmation");
+    let [litecoin, ether] = [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV].map(|network| {
+        let asset = network.native_asset();
+        let deposits = api.get(&format!("/deposits?asset={asset}&state=credited&order=desc")).ok();
+        let deposit = &deposits["data"][0];
+        let order = json!({
+            "external_id": network, "account_id": deposit["account_id"], "asset": asset,
+            "wallet_id": deposit["wallet_id"], "amount_decimal": "0.1",
+            "destination": unowned_address(network),
+        });
+        format!("/transactions/{}", text(&api.post("/transactions", &order).ok(), "id"))
+    });
+    api.wait(&ether, TIMEOUT, |shown| has_code(shown, "awaiting_observers"));
+    let confirmed = api.wait(&litecoin, TIMEOUT, |shown| shown["state"] == "confirmed");
+    assert_eq!(confirmed["attestations"], 0);
+    lie(sandbox, "none");
+    for path in [litecoin, ether] {
+        api.wait(&path, TIMEOUT, |shown| {
+            shown["state"] == "confirmed" && shown["attestations"] == 1
+        });
+    }
+}
+
 #[test]
 fn the_documented_commands_and_every_sandbox_route_work() {
     let sandbox = Sandbox::start();
@@ -369,6 +430,8 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     a_new_wallet_is_returned_as_it_is_once_active(&sandbox);
     the_cold_wallet_waits_for_its_cosigners(&sandbox);
     a_webhook_reaches_this_host(&sandbox, &address);
+    forged_logs_fail_for_the_right_reason(&sandbox, &address);
+    false_outcomes_lack_attestations(&sandbox);
 
     sandbox.control("settings", &json!({ "auto_mine": false })).ok();
     for network in ["litecoin-regtest", "ethereum-dev"] {
@@ -383,6 +446,6 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     a_wallet_waits_while_approvals_are_paused(&sandbox);
 
     assert!(text(&sandbox.control("invite", &json!({})).ok(), "url").contains("/enroll#"));
-    assert!(api.page("/sign-in").contains("<html"));
+    assert!(sandbox.custody().page("/sign-in").contains("<html"));
     the_explorer_works_in_a_browser(&sandbox);
 }

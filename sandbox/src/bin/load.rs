@@ -19,12 +19,14 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use strongroom_domain::Network;
 use strongroom_sandbox::approving::AutoApprovers;
-use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::deployment::{Deployment, Mirror, Networks, SignerProcess};
+use strongroom_sandbox::mirror_lag;
 use strongroom_sandbox::regtest::LightningNetwork;
 use strongroom_sandbox::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
 
 /// Measures withdrawal throughput, from request to broadcast.
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 struct Arguments {
     /// Network to withdraw on. `ethereum-dev` and `starknet-dev` use an HSM key. A 2-of-3 MPC key
     /// signs on `litecoin-regtest`, `solana-devnet` and `cardano-preprod` (FROST), and on
@@ -56,6 +58,12 @@ struct Arguments {
     /// starts its next one immediately, so the latencies are those of a saturated host.
     #[arg(long)]
     per_second: Option<u32>,
+    /// Measure a mirror instead: its lag at half of the peak withdrawal rate, and its memory.
+    #[arg(long, conflicts_with_all = ["approvals", "per_second"])]
+    mirror: bool,
+    /// First create this many clients, each with an account and a Litecoin address.
+    #[arg(long, requires = "mirror", default_value_t = 0)]
+    population: usize,
 }
 
 fn main() {
@@ -66,8 +74,14 @@ fn main() {
     if arguments.payees {
         strongroom.batch(arguments.network, 100);
     }
-    let load = Withdrawals::prepare(&mut strongroom, arguments.network, arguments.count);
+    let funded = if arguments.mirror { 2 * arguments.count } else { arguments.count };
+    let load = Withdrawals::prepare(&mut strongroom, arguments.network, funded);
     let load = if arguments.token { load.with_token(&strongroom) } else { load };
+    if arguments.mirror {
+        mirror(&arguments, &strongroom, &load);
+        strongroom.stop();
+        return;
+    }
     if arguments.approvals {
         approvals(&arguments, &load);
         strongroom.stop();
@@ -89,12 +103,8 @@ fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawal
     // A profiler may wait for this line.
     println!("asking begins, server {}", strongroom.server.id());
     let before = processor_times(strongroom);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let started = Instant::now();
-    match bulk {
-        Some(max) => runtime.block_on(load.make_in_bulk(count, clients, per_second, max.into())),
-        None => runtime.block_on(load.make_paced(count, clients, per_second)),
-    }
+    make(arguments, load, per_second);
     let approved = started.elapsed();
     let times = broadcasts(strongroom, count);
     let after = processor_times(strongroom);
@@ -115,6 +125,85 @@ fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawal
         let spent_ms = after.saturating_sub(*before).as_secs_f64() * 1000.0;
         println!("  {name:<10} {:>7.2} ms of CPU per withdrawal", spent_ms / count as f64);
     }
+}
+
+/// Requests and approves `--count` withdrawals, at most `per_second` per second.
+fn make(arguments: &Arguments, load: &Withdrawals, per_second: Option<u32>) {
+    let &Arguments { count, clients, bulk, .. } = arguments;
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    match bulk {
+        Some(max) => runtime.block_on(load.make_in_bulk(count, clients, per_second, max.into())),
+        None => runtime.block_on(load.make_paced(count, clients, per_second)),
+    }
+}
+
+/// Measures a mirror's lag, at the peak withdrawal rate and at half of it, and then its memory.
+fn mirror(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
+    let &Arguments { network, count, clients, population, .. } = arguments;
+    let mut mirror =
+        strongroom.start_mirror(|setup| setup.tables.push_str(mirror_lag::MIRROR_LIMITS));
+    if population > 0 {
+        let wallet = strongroom.desk.custody(Network::LITECOIN_REGTEST).wallet;
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        runtime.block_on(load.create_clients(&wallet, population, clients));
+    }
+    println!("network            {network}, {count} withdrawals twice, {population} more clients");
+    let mut per_second = None;
+    for (name, total) in [("peak rate", count), ("half of it", 2 * count)] {
+        let before = processor_time(mirror.id());
+        let (duration, lags) = mirror_lag::measure(strongroom, &mirror, || {
+            let started = Instant::now();
+            make(arguments, load, per_second);
+            drop(broadcasts(strongroom, total));
+            started.elapsed()
+        });
+        let spent_ms = processor_time(mirror.id()).saturating_sub(before).as_secs_f64() * 1000.0;
+        let rate = count as f64 / duration.as_secs_f64();
+        let [median, p99] = [50, 99].map(|hundredths| percentile(&lags, hundredths).as_millis());
+        let max = lags.last().map_or(0, Duration::as_millis);
+        println!("{name:<18} {rate:.0} withdrawals a second, {} entries", lags.len());
+        println!("  lag              median {median} ms, p99 {p99} ms, maximum {max} ms");
+        println!("  mirror           {:.2} ms of CPU per withdrawal", spent_ms / count as f64);
+        let half = count as u128 * 1000 / duration.as_millis().max(1) / 2;
+        per_second = Some(u32::try_from(half).expect("a rate"));
+    }
+    compare_memory(strongroom, &mirror);
+    mirror.stop();
+}
+
+/// Prints the memory of each process, and the mirror's as a multiple of the smallest signer's.
+fn compare_memory(strongroom: &Deployment, mirror: &Mirror) {
+    let print = |name: &str, [resident, anonymous, peak]: [f64; 3]| {
+        println!("  {name:<32} {resident:>9.2} {anonymous:>9.2} {peak:>9.2}");
+    };
+    println!("{:<34} {:>9} {:>9} {:>9}", "memory, in MiB", "resident", "anonymous", "peak");
+    print("server", memory_mib(strongroom.server.id()));
+    let mut smallest = [f64::INFINITY; 3];
+    for (signer, number) in strongroom.signers.iter().zip(1..) {
+        let used = memory_mib(signer.process());
+        print(&format!("signer-{number}"), used);
+        smallest.iter_mut().zip(used).for_each(|(least, own)| *least = least.min(own));
+    }
+    let print_mirror = |name: &str| {
+        let mut used = memory_mib(mirror.id());
+        print(name, used);
+        used.iter_mut().zip(smallest).for_each(|(own, signers)| *own /= signers);
+        print("  times the smallest signer's", used);
+    };
+    print_mirror("mirror");
+    // The first query generates the schema.
+    mirror.client().graphql("{ assets { data { id } } }");
+    print_mirror("mirror, once GraphQL is in use");
+}
+
+/// Returns a process's resident set, its anonymous part, and its peak (proc(5)). Key derivation at
+/// startup dominates the peak of a small process.
+fn memory_mib(id: u32) -> [f64; 3] {
+    let status = std::fs::read_to_string(format!("/proc/{id}/status")).expect("a process");
+    ["VmRSS:", "RssAnon:", "VmHWM:"].map(|name| {
+        let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("a size");
+        line.trim_end_matches("kB").trim().parse::<f64>().expect("a number") / 1024.0
+    })
 }
 
 fn percentile(sorted: &[Duration], hundredths: usize) -> Duration {

@@ -111,6 +111,21 @@ impl Client {
         self.send(request.header("Idempotency-Key", key).json(body))
     }
 
+    /// Sends a GraphQL query or mutation, and returns its `data`. Panics if it has errors.
+    pub fn graphql(&self, query: &str) -> Value {
+        let request = self.http.post(format!("{}/graphql", self.base));
+        let sent = self.send(request.json(&serde_json::json!({ "query": query })));
+        let mut response = sent.unwrap_or_else(|error| panic!("{query}: {error}")).ok();
+        assert!(response["errors"].is_null(), "{query}: {response}");
+        response["data"].take()
+    }
+
+    /// Sends a DELETE request. Panics if the server is unreachable.
+    pub fn delete(&self, path: &str) -> ApiResponse {
+        let sent = self.send(self.http.delete(format!("{}/api/v1{path}", self.base)));
+        sent.unwrap_or_else(|error| panic!("DELETE {path}: {error}"))
+    }
+
     /// Polls a path until `done` accepts the body, and returns that body. Panics with the last
     /// response if this takes longer than `within`.
     pub fn wait(&self, path: &str, within: Duration, done: impl Fn(&Value) -> bool) -> Value {

@@ -34,7 +34,7 @@ fn told(binaries: &Binaries, config: &Path, arguments: &[&str]) -> Value {
 }
 
 /// Starts the compliance server in this directory, and waits until it is ready.
-fn serve(binaries: &Binaries, directory: &Path) -> Process {
+pub(super) fn serve(binaries: &Binaries, directory: &Path) -> Process {
     let mut serve = binaries.compliance();
     serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
     let log = directory.join("strongroom-compliance.log");
@@ -44,10 +44,10 @@ fn serve(binaries: &Binaries, directory: &Path) -> Process {
 }
 
 /// Enrolls a service account with this Ed25519 key, and returns its ID.
-pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
+pub(super) fn enroll_key(desk: &Desk, public_key: &str, roles: &[&str]) -> String {
     let service_account = Uuid::new_v4().to_string();
     desk.change_users(&json!({ "enroll_service_account": {
-        "id": service_account, "key": public_key, "roles": [role], "scopes": [],
+        "id": service_account, "key": public_key, "roles": roles, "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
     service_account
@@ -58,14 +58,14 @@ pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
 pub(super) fn enroll_service_account(
     deployment: &Deployment,
     directory: &Path,
-    role: &str,
+    roles: &[&str],
 ) -> String {
     let desk = &deployment.desk;
     let public = desk.binaries.create_key(directory);
 
     let service_account =
-        enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
-    let server = deployment.server.page("");
+        enroll_key(desk, public["public_key"].as_str().expect("a public key"), roles);
+    let server = deployment.server.origin();
     let genesis = &desk.institution.genesis;
     format!(
         "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nservice_account = \"{service_account}\"\nkey = \"key\"\n\
@@ -99,7 +99,7 @@ impl ComplianceServer {
     pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
         let directory = deployment.root.join("compliance");
-        let identity = enroll_service_account(deployment, &directory, "compliance");
+        let identity = enroll_service_account(deployment, &directory, &["compliance"]);
         let config = directory.join("compliance.toml");
         let binaries = desk.binaries.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
@@ -127,7 +127,7 @@ impl ComplianceServer {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
         desk.change_users(&json!({ "change_rights": rights }));
-        format!("{}/enroll#{}", self.console, desk.invite_to_both(user).compliance)
+        format!("{}/enroll#{}", self.console, desk.invite_everywhere(user).compliance)
     }
 
     /// Runs a `strongroom-compliance` subcommand with this server's configuration, and returns its

@@ -131,7 +131,7 @@ impl Deployment {
     /// must start it.
     pub fn enroll_observer(&mut self, settings: &str) {
         let observer = ObserverProcess::open(&self.desk.binaries, &self.root);
-        let identity = enroll_service_account(self, &observer.directory, "observer");
+        let identity = enroll_service_account(self, &observer.directory, &["observer"]);
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");

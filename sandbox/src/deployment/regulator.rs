@@ -1,11 +1,13 @@
 //! A regulator's mirror, which follows a deployment's log into its own database.
 
-use std::time::Instant;
+use std::{path::Path, time::Instant};
+
+use uuid::Uuid;
 
 use super::{Binaries, Deployment, binaries::run};
 use crate::{journey::TIMEOUT, regtest::process::Process};
 
-/// A running `strongroom-mirror follow`, which is killed on drop.
+/// A running `strongroom-mirror postgres follow`, which is killed on drop.
 pub struct Regulator {
     binaries: Binaries,
     database: String,
@@ -15,13 +17,24 @@ pub struct Regulator {
 impl Regulator {
     /// Starts mirroring the deployment's log into `database`, which must be empty.
     pub fn follow(deployment: &Deployment, database: &str) -> Self {
-        let directory = deployment.root.join("regulator");
+        let desk = &deployment.desk;
+        Self::follow_at(deployment, &desk.url, &desk.institution.auditor.token_file, database)
+    }
+
+    /// Like [`Self::follow`], from any server, such as a mirror, with one of its API tokens.
+    pub fn follow_at(
+        deployment: &Deployment,
+        url: &str,
+        token_file: &Path,
+        database: &str,
+    ) -> Self {
+        let directory = deployment.root.join(format!("regulator-{}", Uuid::new_v4()));
         let desk = &deployment.desk;
         std::fs::create_dir_all(&directory).expect("a directory");
         let mut follow = desk.binaries.mirror();
-        follow.args(["follow", "--server", &desk.url, "--database", database]);
+        follow.args(["postgres", "follow", "--server", url, "--database", database]);
         follow.args(["--genesis", &desk.institution.genesis, "--token-file"]);
-        follow.arg(&desk.institution.auditor.token_file);
+        follow.arg(token_file);
         let log = directory.join("strongroom-mirror.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("following"));
         let process = Process::start(follow, &directory, ready);
@@ -31,7 +44,7 @@ impl Regulator {
 
     /// Runs an SQL query and returns CSV.
     pub fn ask(&self, sql: &str) -> String {
-        run(self.binaries.mirror().args(["query", sql, "--database", &self.database]))
+        run(self.binaries.mirror().args(["postgres", "query", sql, "--database", &self.database]))
     }
 
     /// Repeats a query until `done` accepts the result. Panics with the last result on timeout.

@@ -6,7 +6,7 @@ use std::panic::resume_unwind;
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
-use super::{Deployment, Desk, cold_wallet::cold_wallet, exchange::daily_limit};
+use super::{Deployment, Desk, cold_wallet::cold_wallet};
 use crate::{
     journey::{CONFIRMED_DEPTH, Custody},
     regtest::{BitcoinRegtest as _, COIN},
@@ -34,8 +34,8 @@ pub struct SampleToken {
 impl Deployment {
     /// Creates a hot wallet on Litecoin and on Ethereum and a cold one on Litecoin, with funded
     /// house accounts and clients, and lets all wallets pay any address. Returns once every deposit
-    /// is credited.
-    pub fn add_sample_data(&self) -> SampleToken {
+    /// is credited, which takes an observer.
+    pub(super) fn add_sample_data(&self, has_auto_approvers: bool) -> SampleToken {
         let Self { desk, networks, .. } = self;
         let ([litecoin, ether, cold], contract) = std::thread::scope(|scope| {
             let litecoin = scope.spawn(|| hot_wallet(desk, LITECOIN, Protocol::FrostSecp256k1Tr));
@@ -51,7 +51,7 @@ impl Deployment {
         let asset: Asset = "ethereum-dev/usdx".parse().expect("an asset");
         desk.admit(asset, &format!("erc20:{contract}"));
         desk.keep_up(&ether);
-        allow_any_destination(desk, asset);
+        enact_policy(desk, asset, has_auto_approvers);
 
         let client = |wallet: &Custody, name: &str| {
             let custody = desk.neighbor(wallet);
@@ -107,9 +107,9 @@ fn admit_only_local_networks(policy: &mut Value) {
     });
 }
 
-/// Adds the wildcard destination to the allowlist, with the velocity limits that it requires, and
-/// enables book transfers.
-fn allow_any_destination(desk: &Desk, token: Asset) {
+/// Adds the wildcard destination to the allowlist, with the velocity limits that it requires, enables
+/// book transfers, and requires an observer.
+fn enact_policy(desk: &Desk, token: Asset, has_auto_approvers: bool) {
     let mut policy = desk.policy();
     admit_only_local_networks(&mut policy);
     let any =
@@ -119,7 +119,20 @@ fn allow_any_destination(desk: &Desk, token: Asset) {
         daily_limit(LITECOIN.native_asset(), 1_000 * LTC),
         daily_limit(ETHEREUM.native_asset(), 1_000 * ETH),
         daily_limit(token, 1_000_000 * USDX),
+        json!({ "id": "observed", "effect": { "cleared": { "check": "observers:1", "max_age_s": 86_400 } } }),
     ]);
     policy["book_transfers"] = json!([{ "approvals": 2, "group": "approvers" }]);
+    if has_auto_approvers {
+        for part in ["rules", "book_transfers"] {
+            let text = policy[part].to_string().replace("\"approvers\"", "\"auto-approvers\"");
+            policy[part] = text.parse().expect("JSON");
+        }
+    }
     desk.enact(policy);
+}
+
+fn daily_limit(asset: Asset, units: u128) -> Value {
+    let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
+    let max = json!({ "amount": { "asset": asset, "units": units.to_string() } });
+    json!({ "id": id, "effect": { "velocity": { "window_s": 86_400, "per": "wallet", "max": max } } })
 }

@@ -109,6 +109,14 @@ impl ServerProcess {
         self.add(&format!("\n[sign_in]\norigin = {origin:?}\n"));
     }
 
+    /// Returns the origin in the server's configuration, which signed requests must name.
+    pub fn origin(&self) -> String {
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        let rest = text.split_once("\n[sign_in]\norigin = \"").map(|(_, rest)| rest);
+        let origin = rest.and_then(|rest| rest.split_once('"'));
+        origin.map_or_else(|| self.page(""), |(origin, _)| origin.to_owned())
+    }
+
     /// Lets API callers create webhook endpoints on any port of this host. Takes effect at the next
     /// start.
     pub fn allow_local_webhooks(&self) {

@@ -6,9 +6,10 @@ use std::path::Path;
 use crate::logged::LogReader;
 
 /// Events that end a transfer.
-const ENDS: [&str; 9] = [
+const ENDS: [&str; 10] = [
     "transfer.confirmed",
     "transfer.refused",
+    "transfer.blocked",
     "transfer.failed",
     "transfer.rejected",
     "transfer.canceled",

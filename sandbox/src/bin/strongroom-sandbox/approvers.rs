@@ -145,6 +145,6 @@ fn votes(row: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Reads a user's API token.
-pub(crate) fn api_token(user: &User) -> String {
+fn api_token(user: &User) -> String {
     std::fs::read_to_string(&user.token_file).expect("a token").trim().to_owned()
 }

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use strongroom_chains::parse_address;
 use strongroom_domain::{Amount, Asset, Network, Rounding};
-use strongroom_sandbox::deployment::{Client, Deployment, SampleToken};
+use strongroom_sandbox::deployment::{Client, Deployment, Integration, Lie, NodeLiar};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
@@ -42,13 +42,16 @@ pub(crate) const CONTROLS: [(&str, Control); 6] = [
 /// A deployment with sample data. One thread owns it, so no block is mined while a route waits for
 /// the server.
 pub(crate) struct Sandbox {
+    integration: Integration,
     deployment: Deployment,
     /// The proxy's URL.
     url: String,
     monitor: Monitor,
+    nodes: NodeLiar,
+    /// Reads from the custody server, because a lie can stop the mirror.
     client: Client,
+    mirror_client: Client,
     approvers: Approvers,
-    token: SampleToken,
     /// Each network's height after the sample data. A reorg below it would remove the token's
     /// contract.
     first_heights: [(Network, u64); 2],
@@ -56,27 +59,43 @@ pub(crate) struct Sandbox {
     base_fee: Option<u32>,
     auto_mine: bool,
     auto_approve: bool,
+    lie: Lie,
+    /// The txids of the payments that the server took for deposits. The observer never attests them.
+    invented_payments: Vec<String>,
 }
 
 impl Sandbox {
-    /// Adds the sample data to a new deployment.
-    pub(crate) fn new(deployment: Deployment, url: String, monitor: Monitor) -> Self {
+    /// Takes over a deployment that has its sample data.
+    pub(crate) fn new(
+        deployment: Deployment,
+        integration: Integration,
+        url: String,
+        monitor: Monitor,
+        nodes: NodeLiar,
+    ) -> Self {
         Self {
-            token: deployment.add_sample_data(),
+            mirror_client: integration.mirror.client(),
             client: deployment.desk.initiator(),
             approvers: Approvers::new(&deployment.desk),
             first_heights: NETWORKS.map(|network| (network, node_height(&deployment, network))),
+            integration,
             deployment,
             url,
             monitor,
+            nodes,
             base_fee: None,
             auto_mine: true,
             auto_approve: true,
+            lie: Lie::None,
+            invented_payments: Vec::new(),
         }
     }
 
     /// Stops all services and nodes.
     pub(crate) fn stop(mut self) {
+        drop(self.integration);
+        // litecoind would wait 30 seconds for the proxy's idle connections.
+        drop(self.nodes);
         self.deployment.stop();
     }
 
@@ -88,7 +107,9 @@ impl Sandbox {
             waiting.extend(self.rows("/deposits?state=confirming"));
             for network in NETWORKS {
                 if waiting.iter().any(|row| is_on(row, network)) {
-                    self.mine_blocks(network, 1);
+                    // The server believes a failure only after 100 blocks.
+                    let is_hurried = self.lie == Lie::Confirmation && network != LITECOIN;
+                    self.mine_blocks(network, if is_hurried { 10 } else { 1 });
                 }
             }
         }
@@ -113,7 +134,45 @@ impl Sandbox {
                 matches!(read()["state"].as_str(), Some("active" | "failed" | "retired"))
             })?;
         }
-        Ok(read())
+        let wallet = read();
+        self.await_mirror().map(|()| wallet)
+    }
+
+    /// Waits until the mirror has the server's whole log, unless the current lie prevents that.
+    pub(crate) fn await_mirror(&self) -> Result<(), Problem> {
+        if self.lie.stops_mirror() {
+            return Ok(());
+        }
+        let head = self.client.get("/log/head").ok()["position"].as_u64();
+        wait_until("it through the mirror", || {
+            let status = self.mirror_client.get("/mirror").ok();
+            status["state"] == "current" && status["log_position"].as_u64() >= head
+        })
+    }
+
+    /// Replaces the server's lie. If the last one has halted the mirror, resumes it.
+    fn tell(&mut self, lie: Lie) -> Result<(), Problem> {
+        let is_halted = || self.mirror_client.get("/mirror").ok()["state"] == "halted";
+        if lie != self.lie {
+            self.lie = Lie::None;
+            let height = node_height(&self.deployment, LITECOIN);
+            self.nodes.tell(Lie::None);
+            let invalidated = height - node_height(&self.deployment, LITECOIN);
+            if invalidated > 0 {
+                let blocks = u32::try_from(invalidated).expect("few blocks") + CONFIRMED_DEPTH;
+                self.mine_blocks(LITECOIN, blocks);
+                self.await_scan(LITECOIN)?;
+            }
+            self.integration.mirror.liar().tell(Lie::None);
+            if is_halted() {
+                self.integration.mirror.resume();
+            }
+            self.await_mirror()?;
+            self.lie = lie;
+            self.nodes.tell(lie);
+            self.integration.mirror.liar().tell(lie);
+        }
+        wait_until("the halted mirror", || lie != Lie::Fork || is_halted())
     }
 
     fn fund(&mut self, body: &[u8]) -> Result<Value, Problem> {
@@ -132,22 +191,30 @@ impl Sandbox {
             .filter(|address| !self.rows(&format!("/addresses?address={address}")).is_empty())
             .ok_or_else(|| Problem::invalid("address", &fix))?;
 
+        let is_invented = self.lie == Lie::Deposit;
+        let attacker =
+            is_invented.then(|| self.nodes.disguise(&self.deployment, network, &address));
+        let payee = attacker.as_ref().unwrap_or(&address);
         let nodes = &self.deployment.networks;
         let txid = if network == LITECOIN {
-            nodes.litecoin.fund(&address, units.try_into().expect("a limited amount"))
+            nodes.litecoin.fund(payee, units.try_into().expect("a limited amount"))
         } else if asset.is_native() {
-            nodes.ethereum.fund(&address, units)
+            nodes.ethereum.fund(payee, units)
         } else {
-            nodes.ethereum.pay_token(&self.token.contract, &address, units)
+            nodes.ethereum.pay_token(&self.integration.token.contract, payee, units)
         };
+        let hash = txid.trim_start_matches("0x");
+        if is_invented {
+            self.invented_payments.push(hash.to_owned());
+        }
         self.mine_blocks(network, confirmations);
         self.await_scan(network)?;
         let find = || {
             let deposits = self.rows(&format!("/deposits?address={address}"));
-            let hash = txid.trim_start_matches("0x");
             deposits.into_iter().find(|row| text(row, "locator").contains(hash))
         };
-        let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] != "confirming";
+        let last_state = if is_invented { "pending_screening" } else { "credited" };
+        let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] == last_state;
         wait_until("the deposit", || find().is_some_and(is_final))?;
         let row = find().expect("the deposit");
         Ok(json!({ "txid": txid, "deposit_id": row["id"], "state": row["state"] }))
@@ -212,11 +279,13 @@ impl Sandbox {
     }
 
     fn settings(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let fields = Fields::parse(body, &["auto_mine", "auto_approve"])?;
+        let fields = Fields::parse(body, &["auto_mine", "auto_approve", "lie"])?;
+        let lie = fields.lie(self.lie)?;
         let auto_mine = fields.flag("auto_mine", self.auto_mine)?;
         self.auto_approve = fields.flag("auto_approve", self.auto_approve)?;
         self.auto_mine = auto_mine;
-        Ok(json!({ "auto_mine": self.auto_mine, "auto_approve": self.auto_approve }))
+        self.tell(lie)?;
+        Ok(json!({ "auto_mine": self.auto_mine, "auto_approve": self.auto_approve, "lie": lie }))
     }
 
     fn invite(&mut self, body: &[u8]) -> Result<Value, Problem> {
@@ -231,7 +300,7 @@ impl Sandbox {
         let asset = fields.text("asset", "litecoin-regtest/ltc")?.parse::<Asset>().ok();
         let asset = asset.ok_or_else(|| Problem::invalid("asset", fix))?;
         let native = require_local(asset.network(), "asset")?.native_asset();
-        if asset == native || asset == self.token.asset {
+        if asset == native || asset == self.integration.token.asset {
             Ok(asset)
         } else {
             Err(Problem::invalid("asset", fix))
@@ -244,7 +313,7 @@ impl Sandbox {
         let (decimals, max) = if asset.is_native() {
             (asset.network().decimals(), 100_u128)
         } else {
-            (self.token.decimals, 1_000_000)
+            (self.integration.token.decimals, 1_000_000)
         };
         let (field, amount) = if fields.has("amount") {
             if fields.has("amount_decimal") {
@@ -288,10 +357,14 @@ impl Sandbox {
             let block = row["block_height"].as_u64().unwrap_or(height);
             is_on(row, network) && block + u64::from(CONFIRMED_DEPTH) <= height + 1
         };
+        let is_invented = |row: &Value| {
+            self.invented_payments.iter().any(|hash| text(row, "locator").contains(hash.as_str()))
+        };
         wait_until("the last block", || {
             let metrics = (self.monitor)("/metrics").unwrap_or_default();
             expected.iter().all(|line| metrics.contains(line.as_str()))
                 && !self.rows("/deposits?state=confirming").iter().any(is_due)
+                && self.rows("/deposits?state=pending_screening").iter().all(is_invented)
         })?;
         Ok(height)
     }

@@ -69,7 +69,7 @@ struct Run {
     /// links to the console.
     #[arg(long)]
     tour: bool,
-    /// Also run the exchange example, and then stop everything.
+    /// Stop everything after the last step.
     #[arg(long, requires = "tour")]
     oneshot: bool,
     /// Return once the deployment is ready, and leave it running until `stop`.
@@ -87,6 +87,23 @@ struct Run {
     /// Take the screenshots for the documentation into this directory, then stop everything.
     #[arg(long, requires = "tour")]
     screenshots: Option<PathBuf>,
+    /// Leave withdrawals and book transfers to two auto-approvers, which approve only what
+    /// `GET URL/EXTERNAL_ID` confirms.
+    #[arg(long, value_name = "URL", conflicts_with = "tour", value_parser = callback_url)]
+    orders: Option<String>,
+    /// File with the bearer token that the auto-approvers send to that URL.
+    #[arg(long, value_name = "FILE", requires = "orders")]
+    orders_token_file: Option<PathBuf>,
+    /// After how many seconds without a witnessed checkpoint the mirror is stale. At least 10.
+    #[arg(long, value_name = "SECONDS", conflicts_with = "tour", default_value_t = 120)]
+    #[arg(value_parser = clap::value_parser!(u64).range(10..))]
+    max_staleness: u64,
+}
+
+/// Rejects a URL that the auto-approvers would refuse only after the sandbox has started.
+fn callback_url(text: &str) -> Result<String, &'static str> {
+    let url = strongroom_secrets::confidential_url::<reqwest::Url>(text);
+    url.map(|_| text.to_owned()).ok_or("it must begin with https://, or with http:// on this host")
 }
 
 fn main() {

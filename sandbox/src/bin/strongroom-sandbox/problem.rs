@@ -8,6 +8,7 @@ use axum::{
 };
 use serde_json::{Map, Value, json};
 use strongroom_domain::{Network, NetworkClass};
+use strongroom_sandbox::deployment::Lie;
 use uuid::Uuid;
 
 /// The networks that have a node in the sandbox.
@@ -115,6 +116,12 @@ impl Fields {
     pub(crate) fn flag(&self, field: &str, default: bool) -> Result<bool, Problem> {
         let flag = self.0.get(field).map_or(Some(default), Value::as_bool);
         flag.ok_or_else(|| Problem::invalid(field, "must be true or false"))
+    }
+
+    /// Returns the optional field `lie`.
+    pub(crate) fn lie(&self, default: Lie) -> Result<Lie, Problem> {
+        let lie = self.0.get("lie").cloned().map_or(Ok(default), serde_json::from_value);
+        lie.map_err(|error| Problem::invalid("lie", &format!("must name a lie: {error}")))
     }
 
     /// Returns the field `network`, which must be one of [`NETWORKS`].

@@ -1,8 +1,10 @@
 //! The reverse proxy at the sandbox's URL. It streams requests and responses unchanged, including
-//! WebSockets, except for the routes in [`dispatch`].
+//! WebSockets, except for the routes in [`dispatch`]. Requests with the sandbox's API token go to the
+//! mirror, and all others to the custody server.
 
 use std::io;
-use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock, mpsc::Sender};
+use std::time::Instant;
 
 use axum::{
     Json, Router,
@@ -36,13 +38,24 @@ pub(crate) enum Job {
     Stop,
 }
 
+/// How the proxy reaches the mirror.
+pub(crate) struct MirrorRoute {
+    /// The mirror's port on loopback.
+    pub(crate) port: u16,
+    /// The mirror's API token, which the shortcuts also require.
+    pub(crate) token: String,
+    /// Until when identities and payees are held back, because the compliance server would refuse
+    /// them. Waiting for that at the start would delay everything else too.
+    pub(crate) intake_opens: Instant,
+}
+
 /// The state of the proxy's handler.
 #[derive(Clone)]
 pub(crate) struct Proxy {
     /// The custody server's port on loopback.
     pub(crate) server_port: u16,
-    /// The API token that the shortcuts require.
-    pub(crate) token: String,
+    /// Set once the mirror has started.
+    pub(crate) mirror: Arc<OnceLock<MirrorRoute>>,
     /// The queue of the thread that owns the [`Sandbox`].
     pub(crate) jobs: Sender<Job>,
 }
@@ -68,15 +81,18 @@ impl Proxy {
         })
     }
 
-    fn require_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
+    fn has_token(&self, headers: &HeaderMap) -> bool {
         let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let is_ours =
-            value.and_then(|value| value.split_once(' ')).is_some_and(|(scheme, token)| {
-                scheme.eq_ignore_ascii_case("bearer") && token == self.token
-            });
+        let credential = value.and_then(|value| value.split_once(' '));
+        credential.zip(self.mirror.get()).is_some_and(|((scheme, token), mirror)| {
+            scheme.eq_ignore_ascii_case("bearer") && token == mirror.token
+        })
+    }
+
+    fn require_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let detail = "send the API token that the sandbox printed, as `Authorization: Bearer …`";
         let refusal = || Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail);
-        is_ours.then_some(()).ok_or_else(refusal)
+        self.has_token(headers).then_some(()).ok_or_else(refusal)
     }
 
     async fn control(&self, name: &str, request: Request) -> Result<Response, Problem> {
@@ -91,10 +107,14 @@ impl Proxy {
             return Err(Problem::new(status, "method_not_allowed", "use POST"));
         }
         let body = buffer(request.into_body()).await?;
-        Ok(Json(self.run(move |sandbox| control(sandbox, &body)).await?).into_response())
+        let response = self.run(move |sandbox| {
+            let response = control(sandbox, &body)?;
+            sandbox.await_mirror().map(|()| response)
+        });
+        Ok(Json(response.await?).into_response())
     }
 
-    /// Signs a vote that has no signature, and submits it as its approver.
+    /// Signs a vote that has no signature, submits it as its approver, and waits until the mirror has it.
     async fn vote(&self, proposal: Uuid, request: Request) -> Result<Response, Problem> {
         let (mut head, body) = request.into_parts();
         let body = buffer(body).await?;
@@ -108,7 +128,10 @@ impl Proxy {
         let bearer = HeaderValue::try_from(format!("Bearer {}", ballot.token)).expect("ASCII");
         head.headers.insert(header::AUTHORIZATION, bearer);
         head.headers.remove(header::CONTENT_LENGTH);
-        self.forward(Request::from_parts(head, Body::from(ballot.body.to_string()))).await
+        let request = Request::from_parts(head, Body::from(ballot.body.to_string()));
+        let response = self.forward(request).await?;
+        self.run(|sandbox| sandbox.await_mirror()).await?;
+        Ok(response)
     }
 
     /// Refuses a wallet on a network without a node, and otherwise returns the wallet as it is once
@@ -133,8 +156,15 @@ impl Proxy {
     }
 
     async fn forward(&self, request: Request) -> Result<Response, Problem> {
-        exchange(self.server_port, request).await.map_err(|error| {
-            let detail = format!("the custody server doesn't respond ({error}): see its log");
+        let headers = request.headers();
+        // A WebSocket can send its token after the handshake, which is too late to choose.
+        let is_anonymous_socket =
+            headers.contains_key(header::UPGRADE) && !headers.contains_key(header::AUTHORIZATION);
+        let mirror = self.mirror.get().filter(|_| is_anonymous_socket || self.has_token(headers));
+        let (name, port) =
+            mirror.map_or(("custody server", self.server_port), |mirror| ("mirror", mirror.port));
+        exchange(port, request).await.map_err(|error| {
+            let detail = format!("the {name} doesn't respond ({error}): see its log");
             Problem::new(StatusCode::BAD_GATEWAY, "server_unreachable", detail)
         })
     }
@@ -155,6 +185,10 @@ async fn dispatch(State(proxy): State<Proxy>, request: Request) -> Result<Respon
     } else if is_post && path == "/api/v1/wallets" {
         proxy.create_wallet(request).await
     } else {
+        let is_intake = is_post && (path.ends_with("/identity") || path.ends_with("/payees"));
+        if let Some(mirror) = proxy.mirror.get().filter(|_| is_intake) {
+            tokio::time::sleep_until(mirror.intake_opens.into()).await;
+        }
         proxy.forward(request).await
     }
 }
@@ -179,9 +213,9 @@ async fn exchange(port: u16, mut request: Request) -> io::Result<Response> {
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         let upstream = hyper::upgrade::on(&mut response);
         tokio::spawn(async move {
-            if let (Ok(caller), Ok(custody)) = tokio::join!(downstream, upstream) {
-                let (mut caller, mut custody) = (TokioIo::new(caller), TokioIo::new(custody));
-                drop(tokio::io::copy_bidirectional(&mut caller, &mut custody).await);
+            if let (Ok(caller), Ok(service)) = tokio::join!(downstream, upstream) {
+                let (mut caller, mut service) = (TokioIo::new(caller), TokioIo::new(service));
+                drop(tokio::io::copy_bidirectional(&mut caller, &mut service).await);
             }
         });
     }

@@ -6,24 +6,24 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::deployment::{Deployment, Integration, NodeLiar, OrderCallback};
 use strongroom_sandbox::regtest::ports::port_or_another;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::approvers::api_token;
-use crate::controls::{FEE_CACHE_MS, Monitor, Sandbox};
-use crate::proxy::{Job, Proxy};
+use crate::controls::{FEE_CACHE_MS, Sandbox};
+use crate::proxy::{Job, MirrorRoute, Proxy};
 use crate::{Run, lifecycle};
 
 /// The file with the URL and the API token, for a shell to source.
 const ENVIRONMENT_FILE: &str = "sandbox.env";
 
-/// The polling interval of automatic mining and approvals, and of the server's block scan, in
-/// milliseconds.
+/// The polling interval of automatic mining and approvals, and of the server's and the observer's
+/// block scans, in milliseconds.
 const TICK_MS: u64 = 500;
 
 /// Runs the sandbox until SIGINT or SIGTERM.
@@ -33,22 +33,34 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let listener = runtime.block_on(TcpListener::bind(("127.0.0.1", port))).expect("a free port");
     // Passkeys need a host name.
     let url = format!("http://localhost:{port}");
-    println!("Starting the sandbox: a server, four signers, litecoind and anvil.");
-    let mut monitor: Option<Monitor> = None;
+    let orders = order_callback(options);
+    println!("Starting the sandbox: a server, four signers, a mirror, an observer and two chains.");
+    let mut attachments = None;
     let deployment = Deployment::initialize_with(root, |server| {
         server.set_origin(&url);
         server.allow_local_webhooks();
         server.set_timing(&format!("block_poll_ms = {TICK_MS}\nfee_cache_ms = {FEE_CACHE_MS}"));
-        monitor = Some(Box::new(server.monitor()));
+        attachments = Some((Box::new(server.monitor()), NodeLiar::insert(server)));
     });
-    let token = api_token(&deployment.desk.institution.initiator);
-    let environment = format!("export API={url}\nexport TOKEN={token}\n");
+    let (monitor, nodes) = attachments.expect("a configured server");
+    // Service accounts sign their requests for the server's origin, so they need the proxy to start.
     let (jobs, queue) = mpsc::channel();
-    let proxy = Proxy { server_port: deployment.server.port, token, jobs: jobs.clone() };
-    let mut sandbox = Sandbox::new(deployment, url, monitor.expect("a configured server"));
-    stop_on_signal(&runtime, jobs);
-    let router = proxy.into_router();
+    let route = Arc::new(OnceLock::new());
+    let server_port = deployment.server.port;
+    let router =
+        Proxy { server_port, mirror: Arc::clone(&route), jobs: jobs.clone() }.into_router();
     runtime.spawn(async move { axum::serve(listener, router).await });
+    let integration = Integration::start(&deployment, orders.as_ref(), TICK_MS, |mirror| {
+        mirror.origin = Some(url.clone());
+        mirror.max_staleness_s = Some(options.max_staleness);
+        mirror.allow_local_webhooks();
+    });
+    let token = integration.mirror.token();
+    let environment = format!("export API={url}\nexport TOKEN={token}\n");
+    let (port, intake_opens) = (integration.mirror.port, integration.intake_opens);
+    route.get_or_init(|| MirrorRoute { port, token, intake_opens });
+    let mut sandbox = Sandbox::new(deployment, integration, url, monitor, nodes);
+    stop_on_signal(&runtime, jobs);
 
     let path = root.join(ENVIRONMENT_FILE);
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
@@ -63,6 +75,13 @@ pub(crate) fn run(root: &Path, options: &Run) {
     work(&mut sandbox, &queue);
     runtime.shutdown_background();
     sandbox.stop();
+}
+
+fn order_callback(options: &Run) -> Option<OrderCallback> {
+    let token = options.orders_token_file.as_ref().map(|file| {
+        std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+    });
+    Some(OrderCallback { url: options.orders.clone()?, token })
 }
 
 /// Returns the URL of the sandbox in this directory, or `None` if the tour runs there.

@@ -6,10 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::{Amount, Asset, Network, attestation::AttestedFact, key::Protocol};
-use strongroom_sandbox::deployment::{
-    ComplianceServer, Deployment, EXCHANGE_PROGRAM, Exchange, FAST_OBSERVER_POLL, Networks,
-};
-use strongroom_sandbox::installed::{is_installed, repository_file};
+use strongroom_sandbox::deployment::{ComplianceServer, Deployment, FAST_OBSERVER_POLL, Networks};
+use strongroom_sandbox::installed::is_installed;
 use strongroom_sandbox::invitations::Newcomers;
 use strongroom_sandbox::journey::{Custody, Payment, amounts, text};
 use strongroom_sandbox::regtest::{COIN, LightningNetwork, ports::port_or_another};
@@ -57,15 +55,11 @@ pub(crate) fn run(root: &Path, options: &Run) {
     }
     let compliance_server = screen_sanctions(&strongroom, &ether);
     let officer_link = compliance_server.invite_officer(&strongroom.desk);
-    println!("== Console users, and auto-approvers for an exchange");
+    println!("== Console users");
     let waiting = Payment { amount: litecoin.amount / 4, ..litecoin };
     let newcomers = strongroom.invite_newcomers(&waiting);
     let amount = native_amount(Network::LITECOIN_REGTEST, waiting.amount);
     show("pending", &format!("a withdrawal of {amount} has 1 of 2 approvals"));
-    let exchange = open_exchange(&strongroom, &compliance_server, &ether);
-    if options.oneshot {
-        exchange_day(&strongroom, &exchange);
-    }
     println!("\nEvery step succeeded.");
     if let Some(directory) = &options.screenshots {
         strongroom.take_screenshots(&newcomers, &officer_link, directory);
@@ -288,29 +282,6 @@ fn screen_sanctions(strongroom: &Deployment, payment: &Payment) -> ComplianceSer
     server
 }
 
-/// Opens the example exchange, whose auto-approvers approve withdrawals to any address. Checks that
-/// the wallet of the `earlier` withdrawal still can't pay an unknown address.
-fn open_exchange(
-    strongroom: &Deployment,
-    compliance_server: &ComplianceServer,
-    earlier: &Payment,
-) -> Exchange {
-    let exchange = Exchange::open(strongroom, compliance_server);
-    assert_eq!(refusal_to_stranger(strongroom, earlier), "policy");
-    show(
-        "policy",
-        "2 auto-approvers pay any address from the exchange's two wallets, up to a daily limit",
-    );
-    exchange
-}
-
-fn exchange_day(strongroom: &Deployment, exchange: &Exchange) {
-    println!("== A day of that exchange ({EXCHANGE_PROGRAM})");
-    exchange.run_day().lines().for_each(|line| println!("   {line}"));
-    let (public, file) = exchange.prove_reserves(strongroom);
-    check_as_client(&public, &file);
-}
-
 fn show_next_steps(
     strongroom: &Deployment,
     root: &Path,
@@ -328,10 +299,6 @@ fn show_next_steps(
         "      curl -H \"Authorization: Bearer $(cat {})\" {url}/api/v1/transactions",
         token.display()
     );
-    println!("   Run a day of an exchange (docs/integrate/exchange.md):");
-    let example =
-        if is_installed() { repository_file(EXCHANGE_PROGRAM) } else { EXCHANGE_PROGRAM.into() };
-    println!("      python3 {} {}", example.display(), root.join("exchange.json").display());
     if !is_installed() {
         println!("   Add destinations and wallets:");
         println!("      make setup-approval-workflows create-test-wallets");

@@ -1,0 +1,373 @@
+//! A deployment's mirrors, each a real `strongroom-mirror serve` with its own directory.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+use strongroom_domain::{
+    NetworkClass,
+    policy::{Policy, unobserved_networks},
+};
+
+use super::{
+    Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_text,
+    write_private,
+};
+use crate::{
+    journey::{TIMEOUT, text},
+    regtest::process::{Process, assert_free, free_port, request},
+};
+
+/// The word that a mirror logs once it has caught up and serves the API.
+const READY: &str = "serving";
+/// How many lines of a mirror's output a failed test prints.
+const MAX_PRINTED_LINES: usize = 40;
+
+/// How a mirror authenticates to the custody server.
+#[derive(Clone, Debug)]
+pub enum MirrorCredential {
+    /// A new service account with these roles, which the quorum enrolls.
+    NewAccount(Vec<&'static str>),
+    /// A service account that is already enrolled, such as another mirror's.
+    Account(MirrorAccount),
+    /// The auditor's API token, which makes the mirror read-only.
+    AuditorToken,
+}
+
+/// A mirror's service account.
+#[derive(Clone, Debug)]
+pub struct MirrorAccount {
+    /// The account's user ID.
+    pub id: String,
+    /// The account's roles. [`Mirror::token_file`] has the first one.
+    pub roles: Vec<&'static str>,
+    /// The directory with the files `key` and `passphrase`.
+    pub directory: PathBuf,
+}
+
+/// The choices for a new mirror.
+#[derive(Clone, Debug)]
+pub struct MirrorSetup {
+    /// The name of its directory in the deployment's. Default: `mirror`, then `mirror-2` and so on.
+    pub name: String,
+    /// Default: a new service account with the role `initiator`.
+    pub credential: MirrorCredential,
+    /// The loopback port of its API.
+    pub port: u16,
+    /// The loopback port of `/healthz`, `/readyz` and `/metrics`.
+    pub monitor_port: u16,
+    /// The custody server's URL. Default: the server's origin, which signed requests must name.
+    pub server: String,
+    /// Whether a [`Liar`] sits between the mirror and `server`. It is honest until told otherwise.
+    pub has_liar: bool,
+    /// The pinned genesis hash. Default: the deployment's.
+    pub genesis: String,
+    /// Default: the mirror's own.
+    pub max_staleness_s: Option<u64>,
+    /// The compliance server's origin.
+    pub compliance: Option<String>,
+    /// The origin at which browsers reach the mirror. Default: localhost, with `port`.
+    pub origin: Option<String>,
+    /// The origins that webhook endpoints may use, such as `http://127.0.0.1:*`. They may be private.
+    pub webhook_origins: Vec<String>,
+    /// More top-level lines of `mirror.toml`.
+    pub settings: String,
+    /// More tables of `mirror.toml`.
+    pub tables: String,
+}
+
+impl MirrorSetup {
+    /// Lets API callers create webhook endpoints on any port of this host.
+    pub fn allow_local_webhooks(&mut self) {
+        self.webhook_origins.extend(["http://127.0.0.1:*", "http://localhost:*"].map(String::from));
+    }
+
+    /// Renders `mirror.toml`, starting with the lines in `credential`.
+    fn render(&self, credential: &str) -> String {
+        let Self { port, monitor_port, server, genesis, settings, tables, .. } = self;
+        let mut text = format!(
+            "{credential}listen = \"127.0.0.1:{port}\"\nmonitor = \"127.0.0.1:{monitor_port}\"\n\
+             data = \"data\"\nserver = {server:?}\ngenesis = {genesis:?}\n{settings}\n"
+        );
+        if let Some(seconds) = self.max_staleness_s {
+            let _ = writeln!(text, "max_staleness_s = {seconds}");
+        }
+        if let Some(compliance) = &self.compliance {
+            let _ = writeln!(text, "compliance = {compliance:?}");
+        }
+        if let Some(origin) = &self.origin {
+            let _ = write!(text, "\n[sign_in]\norigin = {origin:?}\n");
+        }
+        for origin in &self.webhook_origins {
+            let _ = write!(
+                text,
+                "\n[[webhooks.allowed_origins]]\norigin = {origin:?}\nallow_private = true\n"
+            );
+        }
+        text + "\n" + tables
+    }
+}
+
+/// A mirror's process and configuration. It may be stopped, and is killed on drop.
+pub struct Mirror {
+    /// The directory with its configuration and output.
+    pub directory: PathBuf,
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The loopback port of its API.
+    pub port: u16,
+    /// The loopback port of `/healthz`, `/readyz` and `/metrics`.
+    pub monitor_port: u16,
+    /// Its service account, unless it is read-only.
+    pub account: Option<MirrorAccount>,
+    /// The file with an API token of this mirror: for its service account, or else for the auditor.
+    pub token_file: PathBuf,
+    custody_url: String,
+    auditor: User,
+    binaries: Binaries,
+    process: Option<Process>,
+    liar: Option<Liar>,
+}
+
+impl Deployment {
+    /// Starts a mirror, waits until it has caught up, and issues its API token.
+    pub fn start_mirror(&self, configure: impl FnOnce(&mut MirrorSetup)) -> Mirror {
+        let mut mirror = self.configure_mirror(configure);
+        mirror.start_with_token();
+        mirror
+    }
+
+    /// Like [`Self::start_mirror`], but leaves [`Mirror::start_with_token`] to the caller.
+    pub fn configure_mirror(&self, configure: impl FnOnce(&mut MirrorSetup)) -> Mirror {
+        let names =
+            (1..1_000).map(|n| if n == 1 { "mirror".into() } else { format!("mirror-{n}") });
+        let mut setup = MirrorSetup {
+            name: names.into_iter().find(|name| !self.root.join(name).exists()).expect("a name"),
+            credential: MirrorCredential::NewAccount(vec!["initiator"]),
+            port: free_port(),
+            monitor_port: free_port(),
+            server: self.server.origin(),
+            has_liar: false,
+            genesis: self.desk.institution.genesis.clone(),
+            max_staleness_s: None,
+            compliance: None,
+            origin: None,
+            webhook_origins: Vec::new(),
+            settings: String::new(),
+            tables: String::new(),
+        };
+        configure(&mut setup);
+        let directory = self.root.join(&setup.name);
+        std::fs::create_dir_all(&directory).expect("a directory");
+        let account = self.mirror_account(&setup.credential, &directory);
+        let auditor_token = &self.desk.institution.auditor.token_file;
+        let credential = if let Some(MirrorAccount { id, directory, .. }) = &account {
+            let (key, passphrase) = (directory.join("key"), directory.join("passphrase"));
+            format!("service_account = {id:?}\nkey = {key:?}\npassphrase_file = {passphrase:?}\n")
+        } else {
+            write_private(&directory.join("passphrase"), random_text());
+            format!("token_file = {auditor_token:?}\npassphrase_file = \"passphrase\"\n")
+        };
+        let liar = setup.has_liar.then(|| Liar::start(self, &setup.server, account.as_ref()));
+        if let Some(liar) = &liar {
+            setup.server = liar.url();
+        }
+        std::fs::write(directory.join("mirror.toml"), setup.render(&credential)).expect("a file");
+        Mirror {
+            data: directory.join("data"),
+            token_file: directory.join("api.token"),
+            directory,
+            port: setup.port,
+            monitor_port: setup.monitor_port,
+            account,
+            custody_url: self.desk.url.clone(),
+            auditor: self.desk.institution.auditor.clone(),
+            binaries: self.desk.binaries.clone(),
+            process: None,
+            liar,
+        }
+    }
+
+    /// Removes the mainnets that the genesis policy admits for other tests, unless observers watch
+    /// them. A mirror would otherwise forward no writes.
+    fn remove_unobserved_mainnets(&self) {
+        let mut policy: Policy = serde_json::from_value(self.desk.policy()).expect("a policy");
+        let mut mainnets: Vec<_> = unobserved_networks(&policy).collect();
+        mainnets.retain(|network| network.class() != NetworkClass::Testnet);
+        if mainnets.is_empty() {
+            return;
+        }
+        policy.confirmations.retain(|network, _| !mainnets.contains(network));
+        policy.rules.retain(|rule| {
+            let rule = json!(rule).to_string();
+            !mainnets.iter().any(|network| rule.contains(&format!("\"{network}/")))
+        });
+        self.desk.enact(json!(policy));
+    }
+
+    fn mirror_account(
+        &self,
+        credential: &MirrorCredential,
+        directory: &Path,
+    ) -> Option<MirrorAccount> {
+        match credential {
+            MirrorCredential::NewAccount(roles) => {
+                self.remove_unobserved_mainnets();
+                let key = text(&self.desk.binaries.create_key(directory), "public_key");
+                let id = enroll_key(&self.desk, &key, roles);
+                Some(MirrorAccount { id, roles: roles.clone(), directory: directory.to_owned() })
+            }
+            MirrorCredential::Account(account) => Some(account.clone()),
+            MirrorCredential::AuditorToken => None,
+        }
+    }
+}
+
+impl Mirror {
+    /// Returns the mirror's base URL, for API clients.
+    pub fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.port)
+    }
+
+    /// Returns the URL of a page. Its host is `localhost`, because passkeys need a domain name.
+    pub fn page(&self, path: &str) -> String {
+        format!("http://localhost:{}{path}", self.port)
+    }
+
+    /// Returns the API token in [`Self::token_file`].
+    pub fn token(&self) -> String {
+        std::fs::read_to_string(&self.token_file).expect("a token").trim().to_owned()
+    }
+
+    /// Returns an API client with [`Self::token`].
+    pub fn client(&self) -> Client {
+        Client::new(&self.url(), &self.token_file)
+    }
+
+    /// Issues an API token with these options, such as `--role`. Returns its file, `NAME.token`.
+    pub fn issue_token(&self, name: &str, options: &[&str]) -> PathBuf {
+        let file = self.directory.join(format!("{name}.token"));
+        run(self.command(&["token", "issue"]).args(options).arg("--out").arg(&file));
+        file
+    }
+
+    /// Returns the path of the configuration file, which is read at each start.
+    pub fn config(&self) -> PathBuf {
+        self.directory.join("mirror.toml")
+    }
+
+    /// Returns a `strongroom-mirror` subcommand with this mirror's configuration, without running it.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.binaries.mirror();
+        command.args(arguments).arg("--config").arg(self.config());
+        command
+    }
+
+    /// Returns the proxy in front of the custody server. Panics without [`MirrorSetup::has_liar`].
+    pub fn liar(&self) -> &Liar {
+        self.liar.as_ref().expect("set `has_liar`")
+    }
+
+    /// Starts the mirror, and waits until it serves the API. After a restart it may still be behind.
+    pub fn start(&mut self) {
+        assert!(self.process.is_none(), "the mirror is already running");
+        assert_free(self.port);
+        let starts = || self.output().lines().filter(|line| line.contains(READY)).count();
+        let earlier_starts = starts();
+        let is_ready = || starts() > earlier_starts;
+        self.process = Some(Process::start(self.command(&["serve"]), &self.directory, is_ready));
+    }
+
+    /// Starts the mirror for the first time, and issues the token in [`Self::token_file`].
+    pub fn start_with_token(&mut self) {
+        self.start();
+        let holder = match &self.account {
+            Some(account) => vec!["--role", account.roles[0]],
+            None => vec!["--role", "auditor", "--user", &self.auditor.id],
+        };
+        self.issue_token("api", &holder);
+    }
+
+    /// Ends a halt as an operator would: stops the mirror, runs `resume`, and starts it again.
+    pub fn resume(&mut self) {
+        self.stop();
+        run(&self.command(&["resume"]));
+        self.start();
+    }
+
+    /// Starts the mirror without waiting until it serves the API.
+    pub fn launch(&mut self) {
+        self.process = Some(Process::start(self.command(&["serve"]), &self.directory, || true));
+    }
+
+    /// Stops the mirror gracefully.
+    pub fn stop(&mut self) {
+        if let Some(process) = self.process.take() {
+            process.stop("TERM");
+        }
+    }
+
+    /// Kills the mirror with SIGKILL.
+    pub fn kill(&mut self) {
+        drop(self.process.take());
+    }
+
+    /// Sends a signal by name, such as `STOP` or `CONT`.
+    pub fn signal(&self, signal: &str) {
+        self.process.as_ref().expect("a running mirror").signal(signal);
+    }
+
+    /// Returns the process ID. Panics if the mirror isn't running.
+    pub fn id(&self) -> u32 {
+        self.process.as_ref().expect("a running mirror").id()
+    }
+
+    /// Returns the path of the file with the mirror's output.
+    pub fn log(&self) -> PathBuf {
+        self.directory.join("strongroom-mirror.log")
+    }
+
+    /// Returns everything that the mirror has printed since its first start.
+    pub fn output(&self) -> String {
+        std::fs::read_to_string(self.log()).unwrap_or_default()
+    }
+
+    /// Fetches a path from the `monitor` address. Returns `None` unless the status is 200.
+    pub fn monitor(&self, path: &str) -> Option<String> {
+        request(self.monitor_port, "GET", path, "")
+    }
+
+    /// Returns the response to `GET /api/v1/mirror`.
+    pub fn status(&self) -> Value {
+        self.client().get("/mirror").ok()
+    }
+
+    /// Waits until the mirror is `current`, `stale` or `halted`, and returns its status.
+    pub fn await_state(&self, state: &str) -> Value {
+        self.client().wait("/mirror", TIMEOUT, |status| status["state"] == state)
+    }
+
+    /// Waits until the mirror is current and has all entries that the custody server has now.
+    /// Returns their number.
+    pub fn await_head(&self) -> u64 {
+        let head = Client::new(&self.custody_url, &self.auditor.token_file).get("/log/head").ok();
+        let position = head["position"].as_u64().expect("a position");
+        self.client().wait("/mirror", TIMEOUT, |status| {
+            status["state"] == "current" && status["log_position"].as_u64() >= Some(position)
+        });
+        position
+    }
+}
+
+/// Prints the mirror's output if a test fails, because a wait for it only times out.
+impl Drop for Mirror {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let output = self.output();
+            let skipped = output.lines().count().saturating_sub(MAX_PRINTED_LINES);
+            let last_lines: Vec<_> = output.lines().skip(skipped).collect();
+            eprintln!("The end of {}:\n{}", self.log().display(), last_lines.join("\n"));
+        }
+    }
+}

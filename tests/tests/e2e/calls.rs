@@ -386,7 +386,8 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     let fund = &contracts.fund;
     let mint = contracts.request(fund, "usdx.mint", 0, "eth");
     contracts.assert_refused(&mint, "call_invalid", "call_value_missing");
-    let whole_mint = with_values(mint, json!({ "new": "1" }));
+    let whole_mint =
+        with_values(contracts.request(fund, "usdx.mint", 0, "eth"), json!({ "new": "1" }));
     contracts.assert_refused(&whole_mint, "destination_rejects", "not the issuer");
     let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");

@@ -56,6 +56,10 @@ mod lightning;
 #[cfg(test)]
 mod mempool;
 #[cfg(test)]
+mod mirror;
+#[cfg(test)]
+mod mirror_admin;
+#[cfg(test)]
 mod missing_witnesses;
 #[cfg(test)]
 mod monitoring;

@@ -3,7 +3,7 @@
 //! different log.
 
 use strongroom_domain::{Network, Timestamp};
-use strongroom_sandbox::deployment::{Deployment, Networks, Regulator};
+use strongroom_sandbox::deployment::{Deployment, MirrorCredential, Networks, Regulator};
 use strongroom_sandbox::journey::amounts;
 use strongroom_store_testkit::postgres::Cluster;
 
@@ -39,6 +39,16 @@ fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
     }
 }
 
+/// A database can also be filled from a mirror, with the checkpoints that receipts need.
+fn analysts_follow_a_mirror(strongroom: &Deployment, cluster: &Cluster, paid: &str) {
+    let mirror = strongroom.start_mirror(|setup| setup.credential = MirrorCredential::AuditorToken);
+    let analysts =
+        Regulator::follow_at(strongroom, &mirror.url(), &mirror.token_file, &cluster.database());
+    analysts.wait(POSITIONS, |response| response.contains(paid));
+    let is_witnessed = "SELECT witnessed_size > 0 AND trouble IS NULL FROM status";
+    analysts.wait(is_witnessed, |response| response.ends_with("\nt\n"));
+}
+
 #[test]
 fn a_regulator_notices_a_rewound_log() {
     let cluster = Cluster::start();
@@ -64,6 +74,7 @@ fn a_regulator_notices_a_rewound_log() {
     regulator.wait("SELECT reason FROM projections.name_requests", |rows| rows.contains("case 7"));
 
     an_auditor_makes_the_same_report_from_the_log(&strongroom);
+    analysts_follow_a_mirror(&strongroom, &cluster, &paid);
 
     // The mirror still responds, and reports how old its data is.
     let before = regulator.ask(POSITIONS);

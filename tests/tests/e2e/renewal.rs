@@ -51,7 +51,7 @@ fn with_backup(strongroom: &Deployment, word: &str) {
 }
 
 /// Creates new keys, backs them up, and makes every signer accept only the new TLS key.
-fn renew_and_pin(strongroom: &Deployment) {
+pub(crate) fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.directory.join("strongroom.toml");
     let tls_key =
         text(&identity(strongroom.desk.binaries.server(), &["renew"], &config), "tls_public_key");
@@ -63,7 +63,7 @@ fn renew_and_pin(strongroom: &Deployment) {
     }
 }
 
-fn propose_and_approve(strongroom: &Deployment) {
+pub(crate) fn propose_and_approve(strongroom: &Deployment) {
     let desk = &strongroom.desk;
     let config = strongroom.root.join("proposer.toml");
     let token_file = desk.institution.initiator.token_file.display();

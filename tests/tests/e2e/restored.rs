@@ -29,13 +29,13 @@ fn run(command: &mut Command) -> (bool, String) {
     (output.status.success(), stdout + &String::from_utf8_lossy(&output.stderr))
 }
 
-fn must(command: &mut Command) -> String {
+pub(crate) fn must(command: &mut Command) -> String {
     let (done, output) = run(command);
     assert!(done, "{command:?}: {output}");
     output
 }
 
-fn refused(command: &mut Command) -> String {
+pub(crate) fn refused(command: &mut Command) -> String {
     let (done, output) = run(command);
     assert!(!done, "{command:?}: {output}");
     output
@@ -49,7 +49,7 @@ fn log_command(strongroom: &Deployment, words: &[&str]) -> Command {
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
-fn with_backup(strongroom: &Deployment, word: &str) -> String {
+pub(crate) fn with_backup(strongroom: &Deployment, word: &str) -> String {
     let mut command = strongroom.desk.binaries.server();
     must(
         command
@@ -62,7 +62,7 @@ fn with_backup(strongroom: &Deployment, word: &str) -> String {
 
 /// Replaces only the log with the backup's, without consulting any signer. The rest of the data
 /// directory is kept.
-fn restore(strongroom: &Deployment) {
+pub(crate) fn restore(strongroom: &Deployment) {
     for name in ["log.db", "log.db-wal", "log.db-shm"] {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
@@ -237,7 +237,7 @@ fn apply_rollback(
 
 /// Obtains a valid rollback certificate after invalid ones are refused, and continues the log with
 /// it.
-fn roll_back_log(strongroom: &Deployment) -> PathBuf {
+pub(crate) fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let path = |name: &str| strongroom.root.join(name);
     let draft = path("draft");
     let certificate = path("certificate");
@@ -260,7 +260,7 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     certificate
 }
 
-fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
+pub(crate) fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
     let mut roll_back = strongroom.desk.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
     roll_back.arg("rollback").arg("--config").arg(config);

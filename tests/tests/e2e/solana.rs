@@ -157,6 +157,7 @@ fn pay_despite_memos(networks: Networks) {
     assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max_fee");
 
     // The payee requires a memo again before the withdrawal is approved, so no signer signs.
+    let request = desk.request_token(&payment, token);
     let response = desk.initiator().post("/transactions", &request).ok();
     let transfer = text(&response, "id");
     demand(true);

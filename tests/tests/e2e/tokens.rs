@@ -183,15 +183,15 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     let held = Held::on(&strongroom, Network::ETHEREUM_DEV, COIN);
     let desk = &strongroom.desk;
     let before = desk.available(&held.native);
-    let request = desk.request_token(&held.payment(), held.token);
+    let request = || desk.request_token(&held.payment(), held.token);
 
     for mode in [Mode::Paused, Mode::ReturnsFalse] {
         strongroom.networks.ethereum.behave(&held.contract, mode);
-        let refused = desk.initiator().post("/transactions", &request);
+        let refused = desk.initiator().post("/transactions", &request());
         assert_eq!(refused.refused(), "destination_rejects", "{mode:?}");
     }
     strongroom.networks.ethereum.behave(&held.contract, Mode::Usual);
-    let response = desk.initiator().post("/transactions", &request).ok();
+    let response = desk.initiator().post("/transactions", &request()).ok();
     let transfer = text(&response, "id");
     let proposal = text(&response, "approval_id");
     let approver = desk.client(&desk.institution.approvers[0]);

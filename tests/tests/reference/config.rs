@@ -22,6 +22,7 @@ const ROOTS: &[(&str, &str, &str)] = &[
     ("CLI", "cli/src/user_config.rs", "UserConfig"),
     ("Governance", "services/server/src/admin/governance_spec.rs", "GovernanceSpec"),
     ("Observer", "services/observer/src/config.rs", "ObserverConfig"),
+    ("Mirror", "services/mirror/src/config.rs", "MirrorConfig"),
     ("Compliance server", "services/compliance/src/server/config.rs", "Config"),
     ("Lightning gate", "services/lightning-gate/src/config.rs", "Config"),
     ("Price feed", "cli/src/price_feed.rs", "FeedConfig"),

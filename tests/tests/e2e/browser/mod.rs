@@ -12,6 +12,7 @@ mod compliance;
 mod custody;
 mod every_page;
 mod frame;
+mod mirror;
 mod new_wallet;
 mod newcomer;
 mod officer;

@@ -64,6 +64,8 @@ mod offline;
 mod concurrent_requests;
 // False timestamps that would end a time lock or reset a limit.
 mod own_time;
+// Passkey votes on the custody server's own origin.
+mod passkeys;
 // Rights that were never granted.
 mod powers;
 // Proofs for another key, epoch or purpose.

@@ -7,6 +7,7 @@
 
 mod ethereum;
 mod families;
+mod fees;
 mod stolen_log;
 mod traces;
 

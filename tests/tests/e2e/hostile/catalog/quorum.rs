@@ -25,6 +25,9 @@ pub(super) const GROUPS: &[Group] = &[
         "vote-list-with-another-proposal" => Stops(ApprovalSignature), "the approval of a list, for a list with one more proposal";
         "vote-list-with-proposal-twice" => Stops(AlreadyVoted), "a list that names a proposal twice";
         "vote-list-counted-twice" => Stops(LogUnlawful), "the approval of a list counted twice";
+        "vote-passkey-of-servers-origin" => Stops(ApprovalKeyUnknown), "an approval that a passkey signed on the server's origin, when only a mirror's is listed";
+        "vote-list-by-passkey-of-servers-origin" => Stops(ApprovalKeyUnknown), "the same, as the approval of a list";
+        "vote-mirrors-passkey-on-servers-page" => Stops(ApprovalSignature), "an approval that a passkey for the mirror signed on the server's origin";
     },
     group! { "power", "Privilege escalation":
         "power-policy-that-no-quorum-set" => Stops(ProposalNotOpen), "a policy that no quorum set";

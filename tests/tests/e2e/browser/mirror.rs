@@ -1,0 +1,141 @@
+//! An approver enrolls at a mirror and approves there, while passkeys for the custody server can't
+//! vote.
+
+use serde_json::json;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
+use strongroom_sandbox::journey::{Payment, text};
+
+use super::NETWORK;
+use super::approving::ONE_ALGORITHM;
+
+#[test]
+fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let approvers = &desk.institution.approvers;
+    let mut mirror = strongroom
+        .start_mirror(|setup| setup.credential = MirrorCredential::NewAccount(vec!["relay"]));
+    desk.change_users(&json!({ "change_approval_origins": {
+        "approval_origins": [mirror.page("")], "compliance_origins": [],
+    }}));
+    let invitation = desk.invite_everywhere(&approvers[0].id);
+    mirror.await_head();
+    let replayed = json!({ "invitation": invitation.custody });
+    let refusal = mirror.client().post("/sign-in/invitation", &replayed).body;
+    assert_eq!(refusal["type"], "/problems/invitation-refused");
+
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    browser.enroll(&mirror.page(&format!("/enroll#{}", invitation.mirror)), "ada");
+    browser.click_on("I have stored them. Continue.");
+    browser.await_path("/passkey");
+    let key = browser.create_approval_key();
+    desk.approve_keys().unwrap();
+
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(8);
+    let (transfer, proposal) = desk.request_withdrawal(&payment);
+    let page = format!("/approvals/{proposal}");
+    let at_server = desk.client(&approvers[0]).page(&page);
+    assert!(at_server.contains(&format!("href=\"{}\"", mirror.page(&page))), "{at_server}");
+    assert!(!at_server.contains("with passkey"), "{at_server}");
+    votes_with_an_api_token(&strongroom, &mirror, &proposal);
+    browser.goto(&mirror.page("/approvals"));
+    browser.click_on("Start with the first");
+    browser.await_path(&page);
+    assert_eq!(
+        browser.look("return document.querySelector('dd .address').textContent"),
+        payment.destination
+    );
+    browser.await_text("main", "Jonas Brandt approved");
+    browser.assert_fits();
+    browser.click_on("Approve with passkey");
+    browser.await_text("#result.good", "You approved. The quorum is reached.");
+    let paid = strongroom.settle(NETWORK, &transfer);
+    assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
+    assert_eq!(paid["approval"]["votes"][1]["key"], key.as_str(), "{paid}");
+
+    approves_in_bulk(&strongroom, &mirror, &browser, &payment);
+    an_integration_mirror_serves_no_approvers(&strongroom, &proposal);
+    links_to_the_server_for_freezes(&strongroom, &mirror);
+
+    strongroom.server.stop();
+    mirror.stop();
+    let config = std::fs::read_to_string(mirror.config()).unwrap();
+    std::fs::write(mirror.config(), format!("max_staleness_s = 10\n{config}")).unwrap();
+    mirror.start();
+    mirror.await_state("stale");
+    browser.goto(&mirror.page("/approvals"));
+    browser.await_text("h1", "The mirror is stale");
+    browser.await_text("main", "accepts no votes");
+    browser.close(&[ONE_ALGORITHM, "503"]);
+    strongroom.server.start();
+    strongroom.audit_and_stop();
+}
+
+/// Returns a client with an API token that `mirror` has issued to `user`.
+fn client_of(mirror: &Mirror, user: &str, role: &str) -> Client {
+    Client::new(&mirror.url(), &mirror.issue_token(role, &["--role", role, "--user", user]))
+}
+
+/// Casts the second approver's vote through the mirror, and gives them a name there.
+fn votes_with_an_api_token(strongroom: &Deployment, mirror: &Mirror, proposal: &str) {
+    let institution = &strongroom.desk.institution;
+    let approver = &institution.approvers[1];
+    mirror.await_head();
+    let client = client_of(mirror, &approver.id, "approver");
+    let path = format!("/approvals/{proposal}");
+    let key = approver.approval_key();
+    let vote = |message: &str| {
+        let body =
+            json!({ "vote": "approve", "key": key.public_key(), "signature": key.sign(message) });
+        client.post(&path, &body)
+    };
+    assert_eq!(vote("another message").refused(), "approval_signature");
+    let message = text(&client.get(&format!("{path}/message")).ok(), "message");
+    for _retry in 0..2 {
+        assert_eq!(vote(&message).ok()["vote_count"], 1);
+    }
+    let administrator = client_of(mirror, &institution.administrator.id, "administrator");
+    administrator
+        .post(&format!("/contacts/{}", approver.id), &json!({ "name": "Jonas Brandt" }))
+        .ok();
+}
+
+fn approves_in_bulk(
+    strongroom: &Deployment,
+    mirror: &Mirror,
+    browser: &Browser,
+    payment: &Payment,
+) {
+    let desk = &strongroom.desk;
+    let [(transfer, first), (_, second)] = [(); 2].map(|()| desk.request_withdrawal(payment));
+    desk.approve_as(&desk.institution.approvers[1], &first).unwrap();
+    mirror.await_head();
+    browser.goto(&mirror.page(&format!("/approvals/bulk?proposal={first}&proposal={second}")));
+    browser.click_on("Approve 2 with passkey");
+    browser.await_text("#result.good", "You approved 2. The quorum is reached for 1.");
+    strongroom.settle(NETWORK, &transfer);
+}
+
+fn an_integration_mirror_serves_no_approvers(strongroom: &Deployment, proposal: &str) {
+    let mirror = strongroom.start_mirror(|_| ());
+    let approver = &strongroom.desk.institution.approvers[2];
+    let client = client_of(&mirror, &approver.id, "approver");
+    let vote = json!({ "vote": "approve", "key": approver.approval_key().public_key(), "signature": "00" });
+    assert_eq!(client.post(&format!("/approvals/{proposal}"), &vote).refused(), "role_missing");
+    assert_eq!(client.post("/sign-in/invitation", &json!({ "invitation": "" })).status, 404);
+    for path in ["/enroll", "/passkey", "/approvals", "/approvals/bulk"] {
+        let response = std::process::Command::new("curl")
+            .args(["-s", "-o", "/dev/null", "-w", "%{redirect_url}", &mirror.page(path)])
+            .output();
+        let location = String::from_utf8(response.unwrap().stdout).unwrap();
+        assert_eq!(location, strongroom.server.origin() + path);
+    }
+}
+
+fn links_to_the_server_for_freezes(strongroom: &Deployment, mirror: &Mirror) {
+    let officer = client_of(mirror, &strongroom.desk.institution.officer.id, "officer");
+    let page = officer.page("/queue");
+    assert!(page.contains("href=\"/security\">Freeze") && !page.contains("<dialog"), "{page}");
+}

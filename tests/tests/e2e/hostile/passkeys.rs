@@ -1,0 +1,68 @@
+//! With `approval_origins` set, the server gets approvers to sign on its own pages, and appends their
+//! votes.
+
+use strongroom_domain::governance::UserChange;
+use strongroom_domain::proposal::Subject;
+use strongroom_domain::protocol::LogEntry;
+use strongroom_domain::{Command, Network, ProposalId, State, UserId};
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{BEN, clock},
+    passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_bulk_vote, passkey_for, passkey_vote},
+};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
+
+use super::cluster::Cluster;
+use super::entries::{Lie, tell_in, written};
+use super::forgery::Forgery as _;
+use super::governed::agree;
+
+/// Ben's passkeys.
+const FOR_SERVER: u8 = 1;
+const FOR_MIRROR: u8 = 2;
+
+type Sign = fn(&State, ProposalId, UserId, u8, &str) -> Command;
+
+/// Requests a withdrawal, and appends the vote that `passkey` signs on the server's origin.
+fn append_vote(
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
+    sign: Sign,
+    passkey: u8,
+) -> Vec<LogEntry> {
+    let before = ledger.head();
+    let proposal = wallet.request_withdrawal(ledger).proposal;
+    // The events are those of a log without the restriction.
+    let mut unrestricted = ledger.clone();
+    agree(&mut unrestricted, Subject::Users(list_origins(&[], &[])));
+    let own_origin = if passkey == FOR_SERVER { ORIGIN } else { MIRROR_ORIGIN };
+    let events = unrestricted.decide(sign(&ledger.state, proposal, BEN, passkey, own_origin));
+    ledger.force(sign(&ledger.state, proposal, BEN, passkey, ORIGIN), events);
+    written(ledger, before)
+}
+
+#[test]
+fn signers_stop_at_passkey_votes_on_the_servers_origin() {
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let ledger = &mut cluster.ledger;
+    for key in [passkey_for(FOR_SERVER, ORIGIN), passkey_for(FOR_MIRROR, MIRROR_ORIGIN)] {
+        agree(ledger, Subject::Users(UserChange::AddKey { user: BEN, key }));
+    }
+    agree(ledger, Subject::Users(list_origins(&[MIRROR_ORIGIN], &[])));
+    // Signers accept a vote that was signed on the mirror.
+    let proposal = wallet.request_withdrawal(ledger).proposal;
+    ledger.run(passkey_vote(&ledger.state, proposal, BEN, FOR_MIRROR, MIRROR_ORIGIN));
+    let lies: Vec<(_, Lie)> = vec![
+        ("vote-passkey-of-servers-origin", |ledger, wallet| {
+            append_vote(ledger, wallet, passkey_vote, FOR_SERVER)
+        }),
+        ("vote-list-by-passkey-of-servers-origin", |ledger, wallet| {
+            append_vote(ledger, wallet, passkey_bulk_vote, FOR_SERVER)
+        }),
+        ("vote-mirrors-passkey-on-servers-page", |ledger, wallet| {
+            append_vote(ledger, wallet, passkey_vote, FOR_MIRROR)
+        }),
+    ];
+    tell_in(cluster, &wallet, lies);
+}

@@ -1,0 +1,36 @@
+"""Events, and the verification of webhooks."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from pydantic import BaseModel, field_validator
+from standardwebhooks import Webhook
+
+from . import models
+
+OBJECTS: dict[str, type[BaseModel]] = {
+    "alert": models.Alert,
+    "approval": models.Approval,
+    "book_transfer": models.BookTransfer,
+    "client": models.ClientRecord,
+    "deposit": models.Deposit,
+    "posting": models.Posting,
+    "transaction": models.Transaction,
+    "wallet": models.Wallet,
+}
+
+
+class Event(models.Event):
+    """A change of an object. `data` is its model, such as `models.Posting`, or a `dict` if this SDK doesn't know its type."""
+
+    # A union with `dict` would let a malformed posting pass as an unknown object, which callers skip.
+    @field_validator("data")
+    @classmethod
+    def _parse_data(cls, data: Any) -> Any:
+        model = OBJECTS.get(data.get("object", "")) if isinstance(data, dict) else None
+        return model.model_validate(data) if model else data
+
+
+def verify_webhook(body: bytes | str, headers: Mapping[str, str], secret: str) -> Event:
+    """Returns the event in a webhook's raw body. Raises `WebhookVerificationError` if it is forged or over five minutes old."""
+    return Event.model_validate(Webhook(secret).verify(body, dict(headers)))

@@ -1,0 +1,78 @@
+"""Order builders, the refund rule, the order callback and the tolerance of models."""
+
+import asyncio
+from datetime import date
+from urllib.parse import quote
+
+import httpx
+import pytest
+
+from strongroom import UNPAID_STATES, Event, book_transfer, is_refundable, models, order_callback, withdrawal
+from strongroom.testing import serve
+
+FIELDS = dict(external_id="w-1", wallet_id="w", asset="bitcoin/btc", destination="bc1", order_date=date(2027, 1, 4))
+LOGGED = dict(external_id="w-1", order_date="2027-01-04", client_id="c", account_id="a", asset="bitcoin/btc", state="canceled")
+HOSTILE_ID = "orders/ä %2F?#/.."
+
+
+def transaction(**changes):
+    return models.Transaction.model_construct(**LOGGED | changes)
+
+
+@pytest.mark.parametrize("amount", [0.5, 1.0, True, "1", -1, 2**128, None])
+def test_an_amount_is_an_int_of_base_units(amount):
+    with pytest.raises(ValueError):
+        withdrawal(client_id="c", amount=amount, **FIELDS)
+
+
+@pytest.mark.parametrize("payer", [{"client_id": "c"}, {"account_id": "a"}])
+def test_only_the_orders_own_unpaid_transaction_is_refundable(payer):
+    order = withdrawal(amount=10**20, **payer, **FIELDS)
+    assert order["amount"] == "100000000000000000000"
+    assert all(is_refundable(order, transaction(state=state)) for state in UNPAID_STATES)
+    decoys = [{"order_date": "2027-01-03"}, {"external_id": "w-2"}, {"client_id": "x", "account_id": "x"}, {"asset": "x", "account_id": "x"}]
+    for changes in [*decoys, {"state": "broadcast"}, {"state": "confirmed"}, {"state": "a_later_state"}]:
+        assert not is_refundable(order, transaction(**changes)), changes
+    assert not is_refundable(order, None)
+    assert not is_refundable(order | {"order_date": None}, transaction(order_date=None))
+    assert not is_refundable(order, models.BookTransfer.model_construct(**LOGGED))
+
+
+def test_the_refund_rule_covers_book_transfers():
+    order = book_transfer(external_id="w-1", from_={"a": 1}, to={"b": 1}, order_date=date(2027, 1, 4))
+    assert is_refundable(order, models.BookTransfer.model_construct(**LOGGED))
+    assert not is_refundable(order, transaction())
+
+
+def test_a_later_servers_events_parse_but_a_malformed_posting_does_not():
+    event = {"id": "e", "object": "event", "type": "loan.updated", "created_at": "2027-01-04T09:00:00Z", "new_field": 1}
+    assert Event.model_validate(event | {"data": {"object": "loan"}}).data == {"object": "loan"}
+    with pytest.raises(ValueError):
+        Event.model_validate(event | {"data": {"object": "posting"}})
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("interface", ["asgi", "wsgi"])
+def test_the_callback_serves_exactly_one_order_to_the_tokens_holder(interface, is_async):
+    order = withdrawal(client_id="c", amount=1, **FIELDS | {"external_id": HOSTILE_ID})
+
+    async def find_async(_):
+        return order
+
+    # Both return the order for any ID, like a database with a lax collation.
+    callback = order_callback(find_async if is_async else lambda _: order, token="secret")
+
+    async def check(url, transport=None):
+        async with httpx.AsyncClient(transport=transport, trust_env=False) as http:
+            own, token = f"{url}/{quote(HOSTILE_ID, safe='')}", {"Authorization": "Bearer secret"}
+            assert (await http.get(own, headers=token)).json() == order
+            assert (await http.get(f"{url}/other", headers=token)).status_code == 404
+            assert (await http.post(own, headers=token)).status_code == 405
+            for headers in [{}, {"Authorization": "Bearer secre"}, {"Authorization": b"Bearer \xff"}]:
+                assert (await http.get(own, headers=headers)).status_code == 401
+
+    if interface == "asgi":
+        asyncio.run(check("http://erp/orders", httpx.ASGITransport(callback, root_path="/orders")))
+    else:
+        with serve(callback.wsgi) as url:
+            asyncio.run(check(url))

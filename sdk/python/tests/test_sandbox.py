@@ -1,0 +1,136 @@
+"""The SDK against a real mirror."""
+
+import json
+import queue
+import re
+import secrets
+import tomllib
+from pathlib import Path
+from types import SimpleNamespace
+
+import httpx
+import pytest
+
+from strongroom import ApiError, Blocked, ExternalIdConflict, NotAMirror, Strongroom, WebhookVerificationError
+from strongroom import book_transfer, is_refundable, models, verify_webhook, withdrawal
+from strongroom.testing import PATIENCE_S, serve, wait_until
+
+DOCS = Path(__file__).parents[3] / "docs"
+NETWORK, ASSET = "litecoin-regtest", "litecoin-regtest/ltc"
+DESTINATION = "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup"
+
+
+def richest_accounts(sr):
+    return sorted(sr.accounts.list(asset=ASSET, kind="client"), key=lambda account: -account.available)
+
+
+def new_order(sandbox, **changes):
+    fields = dict(account_id=richest_accounts(sandbox.client)[0].id, wallet_id=sandbox.wallet_id(NETWORK), asset=ASSET, amount=500_000)
+    return withdrawal(external_id=f"w/{secrets.token_hex(4)} ä", destination=DESTINATION, **fields | changes)
+
+
+def test_the_documented_example_pays_a_withdrawal(sandbox):
+    class Paid(Exception):
+        pass
+
+    def book(posting, cursor):
+        assert cursor
+        if posting.purpose == "withdrawal" and posting.external_id == "w-1":
+            raise Paid(posting.paid)
+
+    db = SimpleNamespace(find_order=sandbox.orders.get, save_order=lambda order: sandbox.orders.update({order["external_id"]: order}))
+    db.cursor, db.book = lambda: None, book
+    names = dict(MIRROR_URL=sandbox.url, TOKEN=sandbox.token, CALLBACK_TOKEN=sandbox.callback_token, WALLET=sandbox.wallet_id(NETWORK))
+    names.update(NETWORK=NETWORK, ASSET=ASSET, to=DESTINATION, db=db, print=lambda address: sandbox.fund(ASSET, address, 10**7))
+    names["app"] = SimpleNamespace(mount=lambda _, callback: setattr(sandbox, "callback", callback))
+    with pytest.raises(Paid, match="^500000$"):
+        exec(re.search("```python\n(.*?)```", (DOCS / "integrate/sdks.md").read_text(), re.S)[1], names)
+
+
+def test_every_public_operation_has_a_method():
+    """Calls all methods, and compares their requests with the OpenAPI document."""
+    called = set()
+
+    def record(request):
+        called.add((request.method.lower(), request.url.path.replace("/ID", "/{id}")))
+        return httpx.Response(404)
+
+    sr = Strongroom("http://mirror", token="t", require_mirror=False, http=httpx.Client(transport=httpx.MockTransport(record)))
+    resources = [resource for name, resource in vars(sr).items() if not name.startswith("_")]
+    for method in (getattr(resource, name) for resource in resources for name in dir(resource) if not name.startswith("_")):
+        arguments = {name: {"external_id": "x"} if name == "order" else "ID" for name in method.__annotations__}
+        with pytest.raises(ApiError):
+            next(method(**{name: value for name, value in arguments.items() if name != "return"}))
+    paths = json.loads((DOCS / "reference/openapi.json").read_text())["paths"]
+    assert called == {(method, path) for path, methods in paths.items() for method in methods}
+
+
+def test_the_custody_server_needs_an_opt_out(sandbox):
+    url = "http://" + tomllib.loads((sandbox.root / "server/strongroom.toml").read_text())["listen"]
+    token = (sandbox.root / "users/auditor.token").read_text().strip()
+    with Strongroom(url, token=token) as sr, pytest.raises(NotAMirror):
+        list(sr.wallets.list())
+    with Strongroom(url, token=token, require_mirror=False) as sr:
+        assert list(sr.wallets.list())
+    assert sandbox.client.mirror.status().state == "current"
+
+
+def test_every_collection_parses_and_pages(sandbox):
+    sr = sandbox.client
+    for collection in [sr.accounts, sr.addresses, sr.approvals, sr.clients, sr.deposits, sr.events, sr.postings, sr.transactions, sr.wallets]:
+        ids = [found.id for found in collection.list()]
+        assert [found.id for found in collection.list(limit=len(ids) // 3 + 1)][: len(ids)] == ids
+        assert all(collection.get(id).id == id for id in ids[:1])
+    account = richest_accounts(sr)[0]
+    statement = sr.accounts.statement(account.id, from_=account.created_at.date())
+    assert statement.closing == sum(line.received - line.paid - line.fee for line in statement.data) > 0
+    assert sr.postings.receipt(statement.data[0].id)
+    assert {asset.id: asset.decimals for asset in sr.assets.list()}[ASSET] == 8
+    assert next(sr.wallets.balances(sandbox.wallet_id(NETWORK))).amount > 0
+    assert sr.transactions.preview(new_order(sandbox)).max_fee > 0
+
+
+def test_a_blocked_order_is_refundable_and_a_conflict_is_not(sandbox):
+    sr, order = sandbox.client, new_order(sandbox, amount=10**12)
+    for _ in range(2):
+        with pytest.raises(Blocked):
+            sr.transactions.create(order)
+    assert is_refundable(order, sr.transactions.find(order))
+
+    # The callback doesn't serve this order, so it stays open.
+    order = new_order(sandbox)
+    pending = sr.transactions.create(order)
+    assert sr.transactions.create(order).id == pending.id and not is_refundable(order, pending)
+    with pytest.raises(ExternalIdConflict):
+        sr.transactions.create(order | {"amount": "600000"})
+    assert is_refundable(order, sr.transactions.cancel(pending.id))
+
+
+def test_a_book_transfer_with_a_slash_in_its_id_is_approved(sandbox):
+    sr = sandbox.client
+    payer, payee, *_ = richest_accounts(sr)
+    order = book_transfer(external_id="trades/1 ä%", from_={payer.id: 7}, to={payee.id: 7})
+    sandbox.orders[order["external_id"]] = order
+    assert sr.book_transfers.create(order).from_[0].amount == 7
+    wait_until(lambda: sr.book_transfers.find(order).state == "completed")
+    assert sr.accounts.get(payee.id).total == payee.total + 7
+
+
+def test_a_real_webhook_verifies_and_a_changed_one_does_not(sandbox):
+    sr, received = sandbox.client, queue.Queue()
+
+    def receive(environ, start_response):
+        headers = {name[5:].replace("_", "-"): value for name, value in environ.items() if name.startswith("HTTP_")}
+        received.put((environ["wsgi.input"].read(int(environ["CONTENT_LENGTH"])), headers))
+        start_response("204 No Content", [])
+        return []
+
+    with serve(receive) as url:
+        endpoint = sr.webhook_endpoints.create(url=url, events=["client.updated"])
+        client = sr.clients.create(external_id="hooked")
+        body, headers = received.get(timeout=PATIENCE_S)
+        sr.webhook_endpoints.delete(endpoint.id)
+    event = verify_webhook(body, headers, endpoint.secret)
+    assert isinstance(event.data, models.ClientRecord) and event.data.id == client.id
+    with pytest.raises(WebhookVerificationError):
+        verify_webhook(body.replace(b"hooked", b"forged"), headers, endpoint.secret)

@@ -1,0 +1,61 @@
+// Order builders, the refund rule and the order callback.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Hono } from "hono";
+import { type Order, type Transaction, bookTransfer, isRefundable, orderCallback, withdrawal } from "strongroom";
+
+const fields = { external_id: "w-1", client_id: "c", wallet_id: "w", asset: "a", amount: 2n ** 100n, destination: "d" };
+const order = withdrawal({ ...fields, order_date: "2027-01-04" });
+const legs = [{ account_id: "a", amount: 5n }];
+
+test("an order is plain JSON, with a date and exact base units", () => {
+  const built = withdrawal({ ...fields, max_fee: 0n });
+  assert.deepEqual(JSON.parse(JSON.stringify(built)), built);
+  assert.deepEqual([built.amount, built.max_fee], ["1267650600228229401496703205376", "0"]);
+  assert.match(built.order_date, /^\d{4}-\d\d-\d\d$/);
+  const transfer = bookTransfer({ external_id: "b", from: legs, to: legs });
+  assert.deepEqual(transfer.to, [{ account_id: "a", amount: "5" }]);
+  assert.match(transfer.order_date, /^\d{4}-\d\d-\d\d$/);
+  for (const amount of [0.5, 5, "5", -1n]) assert.throws(() => withdrawal({ ...fields, amount: amount as bigint }), TypeError);
+  assert.throws(() => withdrawal({ ...fields, client_id: undefined }), TypeError);
+});
+
+test("only the order's own unpaid outcome is refundable", () => {
+  const own = { object: "transaction", external_id: "w-1", order_date: "2027-01-04", client_id: "c", account_id: "a", asset: "a", state: "canceled" };
+  const refunds = (order: Order, changes: object) => isRefundable(order, { ...own, ...changes } as Transaction);
+  for (const state of ["blocked", "rejected", "canceled", "expired", "failed", "stopped", "canceled_on_chain"]) assert.ok(refunds(order, { state }));
+  for (const state of ["pending_screening", "pending_approval", "approved", "signing", "signed", "broadcast", "confirmed", "new"]) {
+    assert.ok(!refunds(order, { state }));
+  }
+  for (const decoy of [{ order_date: "2027-01-03" }, { client_id: "x" }, { asset: "x" }, { external_id: "w-2" }, { object: "book_transfer" }]) {
+    assert.ok(!refunds(order, decoy));
+  }
+  const byAccount = { ...order, client_id: undefined, account_id: "a" };
+  assert.ok(refunds(byAccount, {}) && !refunds(byAccount, { account_id: "x" }));
+  const transfer = bookTransfer({ external_id: "w-1", order_date: "2027-01-04", from: legs, to: legs });
+  assert.ok(refunds(transfer, { object: "book_transfer" }) && !refunds(transfer, {}));
+});
+
+test("the callback decodes an ID exactly once, mounted or with a prefix", async () => {
+  const find = (external_id: string) => ({ ...order, external_id });
+  const app = new Hono().mount("/orders", orderCallback(find, { token: "secret" }));
+  for (const handler of [app.fetch, orderCallback(find, { token: "secret", prefix: "/orders" })]) {
+    for (const id of ["w-1", "2027/01/w", "/w/", "a%2Fb", "%2541", "a+b c?d#e", "100%", "é"]) {
+      const headers = { authorization: "Bearer secret" };
+      const response = await handler(new Request(`http://erp/orders/${encodeURIComponent(id)}`, { headers }));
+      assert.deepEqual(await response.json(), find(id));
+    }
+  }
+});
+
+test("the callback serves only the exact order, and only with the token", async () => {
+  const callback = orderCallback(async (id) => (id.toLowerCase() === "w-1" ? order : null), { token: "secret" });
+  const status = async (path: string, authorization = "Bearer secret", method = "GET") =>
+    (await callback(new Request(`http://erp${path}`, { method, headers: { authorization } }))).status;
+  assert.equal(await status("/w-1"), 200);
+  for (const wrong of ["", "secret", "Bearer secre", "Bearer secret2"]) assert.equal(await status("/w-1", wrong), 401);
+  for (const path of ["/", "/w-2", "/W-1", "/x/w-1", "/%ff"]) assert.equal(await status(path), 404);
+  assert.equal(await status("/w-1", "Bearer secret", "POST"), 405);
+  assert.throws(() => orderCallback(() => order, { token: "" }), TypeError);
+});

@@ -49,7 +49,7 @@ boot_exchange() {
   local name
   cc -shared -fPIC -o "$work/clock/clock.so" "$repo/packaging/clock.c"
   boot exchange 10.0.0.6
-  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-signer,-replay,-sandbox}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
+  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-mirror,-signer,-replay,-sandbox}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
   on exchange 'cat .ssh/*.pub' | on server 'cat >>.ssh/authorized_keys'
   as_service tunnel . 'ssh -N -o StrictHostKeyChecking=accept-new -L 3008:127.0.0.1:3008 root@10.0.0.2'
   on node "dpkg-deb -x /packages/strongroom-sandbox_*.deb sandbox
@@ -104,7 +104,7 @@ start_auto_approvers() {
   done
 }
 
-# Writes the example's settings, and gives the exchange money of its own in both wallets.
+# Writes the settings of trading_day.py, and gives the exchange money of its own in both wallets.
 prepare_accounting() {
   local key assets='' asset
   key=$(on exchange 'openssl genpkey -algorithm ed25519 -out accounting.pem; openssl pkey -in accounting.pem -pubout -outform DER | tail -c 32 | od -An -vtx1' | tr -d ' \n')
@@ -120,9 +120,9 @@ prepare_accounting() {
  "service_account": "$(enroll_service_account "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
  "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
 JSON
-  on exchange "PYTHONPATH=$sandbox/examples/exchange python3" <<PYTHON
-import json, time, outside
-world = outside.OutsideWorld(json.load(open("exchange.json"))["nodes"])
+  on exchange "PYTHONPATH=$sandbox/packaging python3" <<PYTHON
+import json, time, trading_day
+world = trading_day.OutsideWorld(json.load(open("exchange.json"))["nodes"])
 world.pay("litecoin", "${own_addresses[0]}", 5 * 10**8)
 world.pay("ethereum", "${own_addresses[1]}", 20 * 10**18)
 time.sleep(10)
@@ -155,7 +155,7 @@ versions() {
 
 trade() {
   wait_until 'the compliance server listens' on exchange 'echo >/dev/tcp/127.0.0.1/8506'
-  on exchange "python3 $sandbox/examples/exchange/exchange.py exchange.json" | tee "$work/day"
+  on exchange "python3 $sandbox/packaging/trading_day.py exchange.json" | tee "$work/day"
   diary "$(versions)$(grep '^paid' "$work/day" | tr -s ' ' | cut -d: -f1), and the books agree with both chains"
 }
 

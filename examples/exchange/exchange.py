@@ -1,145 +1,174 @@
 #!/usr/bin/env python3
-"""A day of an exchange on Strongroom: exchange.py .strongroom/exchange.json, while `make quick-start` runs.
+"""An exchange that keeps its clients' funds in Strongroom, and doesn't trust the custody server.
 
-Clients sign up, deposit, trade, and withdraw to new addresses. No human approves anything. docs/integrate/exchange.md
-explains each part. It needs Python 3.9 and the program `openssl`."""
-import collections, decimal, http.server, json, sys, threading, time, uuid
-from pathlib import Path
+Run it to play a short day in a sandbox. docs/integrate/exchange.md explains each part."""
 
-from outside import OutsideWorld
-from servers import compliance, config, custody, wait_for
+import json, logging, secrets, sqlite3, tempfile, uuid
+from contextlib import closing, contextmanager
+
+from strongroom import ApiError, StrongroomError, is_refundable, matches_order, order_callback, withdrawal
+from strongroom.testing import Sandbox, wait_until
 
 LTC, ETH = "litecoin-regtest/ltc", "ethereum-dev/eth"
-LOT = {LTC: 10**8, ETH: 25 * 10**15}  # One litecoin costs 0.025 ether. Amounts are in the smallest unit.
-DECIMALS = {LTC: 8, ETH: 18}
-NAMES = [f"{last}, {first}" for last in ("Adler", "Berg", "Costa", "Dahl") for first in ("Ada", "Ben", "Cleo", "Dario", "Eva")]
-CLIENTS = len(NAMES)
-TODAY = time.strftime("%Y-%m-%d", time.gmtime())
-RUN = uuid.uuid4().hex[:8]  # An external ID works once, so each run has its own.
-Client = collections.namedtuple("Client", "id accounts addresses sells buys")
-orders = {}  # By external ID. A real exchange has them in its database.
-books = collections.Counter()  # The balance of each account, by the exchange's own calculation.
+# What a withdrawal costs the user, and the most that the network may get of it. All amounts are in base units.
+FEE = {LTC: 250_000, ETH: 2 * 10**15}
+
+# Amounts are TEXT, because ten ether in wei overflow SQLite's integers.
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS accounts (id TEXT PRIMARY KEY, user TEXT, asset TEXT, client_id TEXT, balance TEXT, frozen INT, UNIQUE (user, asset));
+CREATE TABLE IF NOT EXISTS deposits (id TEXT PRIMARY KEY, amount TEXT);
+CREATE TABLE IF NOT EXISTS orders (external_id TEXT PRIMARY KEY, json TEXT, state TEXT, transaction_id TEXT UNIQUE);
+CREATE TABLE IF NOT EXISTS progress AS SELECT NULL AS cursor;
+"""
 
 
-class OrderDesk(http.server.BaseHTTPRequestHandler):
-    """Shows the auto-approvers what the exchange has ordered."""
+class Exchange:
+    """`sr` is a client of your mirror, and `wallets` has a wallet ID for each asset. `balance` is what a user can spend."""
 
-    def do_GET(self):
-        order = orders.get(self.path.removeprefix("/orders/"))
-        self.send_response(200 if order else 404)
-        self.end_headers()
-        self.wfile.write(json.dumps(order).encode())
+    def __init__(self, sr, wallets, database, callback_token):
+        self.sr, self.wallets, self.database = sr, wallets, database
+        self.callback = order_callback(self.find_order, token=callback_token)
+        with closing(sqlite3.connect(database)) as db:
+            db.executescript(SCHEMA)
 
-    def log_message(self, *_):
-        pass
+    @contextmanager
+    def books(self):
+        """One database transaction. It locks out all others, so a balance can't be spent twice."""
+        with closing(sqlite3.connect(self.database, timeout=60)) as db, db:
+            db.row_factory = sqlite3.Row
+            db.execute("BEGIN IMMEDIATE")
+            yield db
+
+    def account(self, user, asset):
+        with self.books() as db:
+            return db.execute("SELECT * FROM accounts WHERE user = ? AND asset = ?", (user, asset)).fetchone()
+
+    def sign_up(self, user, name, country):
+        client = self.sr.clients.create(external_id=user)
+        self.sr.clients.set_identity(client.id, names=[name], country=country)
+        for asset in self.wallets:
+            account = self.sr.accounts.create(client_id=client.id, asset=asset, idempotency_key=f"{client.id}/{asset}")
+            with self.books() as db:
+                db.execute("INSERT OR IGNORE INTO accounts VALUES (?, ?, ?, ?, '0', 0)", (account.id, user, asset, client.id))
+
+    def deposit_address(self, user, asset):
+        """The mirror has derived the address itself, and checked that it credits this account."""
+        return self.sr.wallets.create_address(self.wallets[asset], account_id=self.account(user, asset)["id"]).address
+
+    def withdraw(self, user, asset, amount, destination):
+        """Debits the amount and the fee, and stores the order, before anyone can pay it."""
+        if type(amount) is not int or amount <= 0 or type(destination) is not str:
+            raise ValueError("a withdrawal needs a positive number of base units, and an address")
+        account = self.account(user, asset)
+        self.sr.clients.add_payee(account["client_id"], network=asset.split("/")[0], address=destination, own=True)
+        order = withdrawal(external_id=str(uuid.uuid4()), account_id=account["id"], wallet_id=self.wallets[asset], asset=asset,
+                           amount=amount, destination=destination, max_fee=FEE[asset], fee_account_id=account["id"])
+        with self.books() as db:
+            is_frozen = db.execute("SELECT frozen FROM accounts WHERE id = ?", (account["id"],)).fetchone()[0]
+            if credit(db, account["id"], -amount - FEE[asset]) < 0 or is_frozen:
+                raise ValueError("the balance doesn't cover the amount and the fee, or the account is frozen")
+            db.execute("INSERT INTO orders VALUES (?, ?, 'open', NULL)", (order["external_id"], json.dumps(order)))
+        self.send(order)
+        return order
+
+    def find_order(self, external_id):
+        """Auto-approvers approve only what this returns, so a settled order can't be paid again."""
+        with self.books() as db:
+            return open_order(db, external_id)
+
+    def send(self, order):
+        try:
+            self.sr.transactions.create(order)
+        except StrongroomError as error:
+            # The order stays open until the log settles it, even if it is `Blocked`. Only an invalid address never gets there.
+            logging.warning("order %s: %s", order["external_id"], error)
+            if isinstance(error, ApiError) and error.code == "address_invalid":
+                with self.books() as db:
+                    refund(db, order, keep_fee=False)
+
+    def sync(self):
+        """Books all new events. Call it every second, and again if it raises."""
+        with self.books() as db:
+            cursor = db.execute("SELECT cursor FROM progress").fetchone()[0]
+        for event in self.sr.events.list(cursor=cursor):
+            with self.books() as db:  # An event's effect and its cursor are committed together, so it counts exactly once.
+                if not db.execute("UPDATE progress SET cursor = ? WHERE cursor IS ?", (event.cursor, cursor)).rowcount:
+                    return  # Another process has booked it.
+                if event.type == "posting.created":
+                    self.on_posting(db, event.data)
+                elif event.type == "transaction.updated":
+                    self.on_transaction(db, event.data)
+            cursor = event.cursor
+
+    def resend(self):
+        """Repeats the orders that the log lacks. Call it every minute, in its own thread, so that the server can't stall `sync`."""
+        with self.books() as db:
+            unlogged = db.execute("SELECT json FROM orders WHERE state = 'open' AND transaction_id IS NULL").fetchall()
+        for row in unlogged:
+            self.send(json.loads(row["json"]))
+
+    def on_posting(self, db, posting):
+        if posting.restricted or not db.execute("SELECT 1 FROM accounts WHERE id = ?", (posting.account_id,)).fetchone():
+            return  # A held deposit, a token that we don't list, or our own funds.
+        if posting.purpose == "deposit":
+            if db.execute("INSERT OR IGNORE INTO deposits VALUES (?, ?)", (posting.deposit_id, str(posting.received))).rowcount:
+                credit(db, posting.account_id, posting.received)
+        elif posting.purpose == "reversal" and posting.deposit_id:
+            # All of it, even if it is spent: `posting.paid` is only what the account still had.
+            for row in db.execute("DELETE FROM deposits WHERE id = ? RETURNING amount", (posting.deposit_id,)).fetchall():
+                credit(db, posting.account_id, -int(row["amount"]))
+        # Our orders were debited in advance. Ignoring their postings makes a false reversal harmless.
+        elif not db.execute("SELECT 1 FROM orders WHERE transaction_id = ?", (posting.transaction_id,)).fetchone():
+            logging.error("we never ordered posting %s, so its account is frozen", posting.id)
+            db.execute("UPDATE accounts SET frozen = 1 WHERE id = ?", (posting.account_id,))
+
+    def on_transaction(self, db, transaction):
+        order = open_order(db, transaction.external_id)
+        if order is None or not matches_order(order, transaction):
+            return  # Not ours, or a decoy with another date or account.
+        db.execute("UPDATE orders SET transaction_id = ? WHERE external_id = ?", (transaction.id, order["external_id"]))
+        if is_refundable(order, transaction):  # A failure on chain still costs a fee, whatever the server reports.
+            refund(db, order, keep_fee=transaction.state in ("failed", "canceled_on_chain"))
+        elif transaction.finalized_at:  # `confirmed` is only the server's claim. Finality needs the observers.
+            db.execute("UPDATE orders SET state = 'paid' WHERE external_id = ?", (order["external_id"],))
 
 
-def sign_up(number):
-    sells, buys = (LTC, ETH) if number % 2 else (ETH, LTC)
-    first = custody("/accounts", {"asset": sells})
-    second = custody("/accounts", {"asset": buys, "client_id": first["client_id"]})
-    if not compliance(f"/clients/{first['client_id']}/person", {"names": [NAMES[number]], "country": "AT"})["admitted"]:
-        sys.exit(f"client {first['client_id']} waits for a compliance officer")
-    accounts = {sells: first["id"], buys: second["id"]}
-    addresses = {}
-    for asset, account in accounts.items():
-        addresses[asset] = custody(f"/wallets/{config['assets'][asset]['wallet']}/addresses", {"account_id": account})["address"]
-    return Client(first["client_id"], accounts, addresses, sells, buys)
+def credit(db, account_id, amount):
+    balance = int(db.execute("SELECT balance FROM accounts WHERE id = ?", (account_id,)).fetchone()[0]) + amount
+    db.execute("UPDATE accounts SET balance = ? WHERE id = ?", (str(balance), account_id))
+    return balance
 
 
-def book_trades(clients):
-    """Each client sells a lot and buys one, and the exchange keeps 0.2 % of it. One book transfer has the net change of each account."""
-    changes = collections.Counter()
-    for client in clients:
-        fee = LOT[client.buys] * 2 // 1000
-        changes[client.accounts[client.sells]] -= LOT[client.sells]
-        changes[client.accounts[client.buys]] += LOT[client.buys] - fee
-        changes[config["assets"][client.buys]["own_account"]] += fee
-    order = {"external_id": f"trades-{RUN}", "order_date": TODAY}
-    order["from"] = [{"account_id": account, "amount": str(-change)} for account, change in changes.items() if change < 0]
-    order["to"] = [{"account_id": account, "amount": str(change)} for account, change in changes.items() if change > 0]
-    orders[order["external_id"]] = order
-    book_transfer = custody("/book-transfers", order)["id"]
-    wait_for(f"/book-transfers/{book_transfer}", lambda book_transfer: book_transfer["state"] == "completed")
-    books.update(changes)
+def open_order(db, external_id):
+    row = db.execute("SELECT json FROM orders WHERE external_id = ? AND state = 'open'", (external_id,)).fetchone()
+    return row and json.loads(row["json"])
 
 
-def request_withdrawal(client, external_id, address):
-    """Orders half a lot to the client's own address. Returns the transfer's id."""
-    asset = client.buys
-    compliance(f"/clients/{client.id}/payees", {"network": asset.split("/")[0], "address": address, "own": True})
-    orders[external_id] = {
-        "external_id": external_id, "order_date": TODAY, "account_id": client.accounts[asset], "wallet_id": config["assets"][asset]["wallet"],
-        "asset": asset, "amount": str(LOT[asset] // 2), "destination": address,
-    }
-    return custody("/transactions", orders[external_id])["id"]
+def refund(db, order, keep_fee):
+    """Closes an unpaid order, and returns its funds once."""
+    if db.execute("UPDATE orders SET state = 'refunded' WHERE external_id = ? AND state = 'open'", (order["external_id"],)).rowcount:
+        credit(db, order["account_id"], int(order["amount"]) + (0 if keep_fee else int(order["max_fee"])))
 
 
-def shown(units, asset):
-    return f"{decimal.Decimal(units).scaleb(-DECIMALS[asset]).normalize():f} {asset.split('/')[1].upper()}"
-
-
-def check_statement(account):
-    statement = custody(f"/accounts/{account}/statement?from={TODAY}")
-    if int(statement["closing"]) != books[account]:
-        sys.exit(f"the exchange's books say {books[account]}, but the statement is {statement}")
-    return statement
-
-
-def check_chain(asset):
-    """Compares what the wallet's accounts are owed with what its addresses have. They differ while a move is under way."""
-    for _attempt in range(60):
-        page, rows = {"has_more": True, "next_cursor": ""}, []
-        while page["has_more"]:
-            page = custody(f"/addresses?wallet_id={config['assets'][asset]['wallet']}&cursor={page['next_cursor']}")
-            rows += page["data"]
-        accounts = {row["account_id"] for row in rows if row["account_id"]}
-        owed = sum(int(custody(f"/accounts/{account}")["total"]) for account in accounts)
-        held = world.balance(asset, [row["address"] for row in rows])
-        if owed == held:
-            return print(f"agreed    the books and the chain both have {shown(held, asset)}")
-        time.sleep(1)
-    sys.exit(f"the books have {shown(owed, asset)}, but the chain has {shown(held, asset)}")
-
-
-def day():
-    clients = [sign_up(number) for number in range(CLIENTS)]
-    print(f"signed up {CLIENTS} clients")
-    for client in clients:
-        world.pay(client.sells, client.addresses[client.sells], LOT[client.sells])
-    for client in clients:
-        account = client.accounts[client.sells]
-        books[account] = int(wait_for(f"/accounts/{account}", lambda account: account["total"] != "0")["total"])
-    print(f"credited  {CLIENTS} deposits, which an observer has seen")
-    book_trades(clients)
-    print(f"booked    {CLIENTS // 2} trades and their fees, which two auto-approvers have approved")
-
-    addresses = [world.new_address(client.buys) for client in clients]
-    began = time.monotonic()
-    transfers = [request_withdrawal(client, f"withdrawal-{RUN}-{number}", addresses[number]) for number, client in enumerate(clients)]
-    for transfer in transfers:
-        paid = wait_for(f"/transactions/{transfer}", lambda transfer: transfer["state"] == "confirmed")
-        books[paid["account_id"]] -= int(paid["amount"]) + min(int(paid["fee"]), int(paid["max_fee"]))
-    seconds = time.monotonic() - began
-    print(f"paid      {CLIENTS} new addresses in {seconds:.1f} s: {CLIENTS / seconds:.1f} withdrawals per second")
-
-    for client, address in zip(clients, addresses):
-        if world.balance(client.buys, [address]) != LOT[client.buys] // 2:
-            sys.exit(f"{address} didn't get what was ordered")
-    statements = [check_statement(account) for client in clients for account in client.accounts.values()]
-    print(f"checked   {len(statements)} statements against the exchange's own books")
-    for asset in LOT:
-        check_chain(asset)
+def play_day(sandbox, database):
+    """Ada deposits one ether, and withdraws a quarter. The sandbox plays her own wallet and the miners."""
+    sr, user = sandbox.client, f"user-{secrets.token_hex(4)}"
+    exchange = Exchange(sr, {asset: sandbox.wallet_id(asset.split("/")[0]) for asset in FEE}, database, sandbox.callback_token)
+    sandbox.callback = exchange.callback  # In production, mount it in your web server.
+    exchange.sign_up(user, "Byron, Ada", "GB")
+    sandbox.fund(ETH, exchange.deposit_address(user, ETH), 10**18)
+    wait_until(lambda: exchange.sync() or exchange.account(user, ETH)["balance"] != "0")
+    print(f"deposited  {exchange.account(user, ETH)['balance']} wei")
+    order = exchange.withdraw(user, ETH, 10**18 // 4, "0x" + secrets.token_hex(20))
+    wait_until(lambda: exchange.sync() or (found := sr.transactions.find(order)) and found.attestations)
+    sandbox.mine("ethereum-dev", 100)
+    wait_until(lambda: exchange.sync() or not exchange.find_order(order["external_id"]))
+    print(f"withdrew   {order['amount']} wei")
+    account = exchange.account(user, ETH)
+    print(f"balance    {account['balance']} wei")
+    print(f"fee income {sr.accounts.statement(account['id']).closing - int(account['balance'])} wei")
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    try:
-        config.update(json.loads(Path(sys.argv[1]).read_text()))
-        desk = http.server.ThreadingHTTPServer(("127.0.0.1", config["orders_port"]), OrderDesk)
-        threading.Thread(target=desk.serve_forever, daemon=True).start()
-        world = OutsideWorld(config["nodes"])
-        day()
-    except OSError as error:
-        sys.exit(f"{error}\nIt needs `openssl`, and a running `make quick-start`. Only one exchange can run at a time.")
+    with Sandbox() as sandbox, tempfile.TemporaryDirectory() as directory:
+        play_day(sandbox, f"{directory}/books.db")

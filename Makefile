@@ -1,14 +1,15 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
-.PHONY: help quick-start sandbox stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
+.PHONY: help quick-start sandbox example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
         docs lint test test-docs test-e2e test-all attack deny fuzz bench bench-peers packages
 
 help:
 	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
-	@echo "     ONESHOT=1                 ... run the exchange example too, then stop; exits 0 only if every step succeeded"
+	@echo "     ONESHOT=1                 ... stop after the last step; exits 0 only if every step succeeded"
 	@echo "     LIGHTNING=1               ... with a deposit and a withdrawal over Lightning"
 	@echo "     GETH=1                    ... with geth instead of anvil as the Ethereum node"
 	@echo "make sandbox                   start a local deployment to integrate against, and print its URL and API token"
+	@echo "make example                   run the example exchange, which uses the Python SDK, in a sandbox of its own"
 	@echo "make stop                      stop either deployment"
 	@echo "make setup-hsm                 install and check SoftHSM; in a running deployment, generate a key in it"
 	@echo "make setup-approval-workflows  add test destinations to the allowlist by quorum, and show who approves what"
@@ -32,7 +33,7 @@ help:
 export MALLOC_CONF = thp:always,metadata_thp:always
 
 SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
-quick-start sandbox stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
+quick-start sandbox example stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,bitcoin)
@@ -42,6 +43,10 @@ quick-start:
 sandbox:
 	@scripts/build binaries softhsm litecoind anvil
 	@$(SANDBOX) --detach
+
+example:
+	@scripts/build binaries softhsm litecoind anvil python_sdk
+	@STRONGROOM_SANDBOX=$(SANDBOX) .tools/sdk/bin/python examples/exchange/exchange.py
 
 stop:
 	@if [ -x $(SANDBOX) ]; then $(SANDBOX) stop; else echo "No deployment is running."; fi

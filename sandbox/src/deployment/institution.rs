@@ -18,7 +18,8 @@ use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
 use super::{
-    Binaries, Deployment, ServerProcess, SignerProcess, binaries::run, random_text, write_private,
+    Binaries, Deployment, ServerProcess, SignerProcess, binaries::run, concurrently, random_text,
+    write_private,
 };
 
 /// The number of approvers. Any two of them form a quorum.
@@ -174,12 +175,12 @@ impl Institution {
         let secret = read_secret(&passphrase).expect("a passphrase");
         DataDirectory::create(&data, &secret).expect("a data directory");
         let config = ServerProcess::write_minimal_config(&server, log);
-        let approvers: Vec<_> = (1..=APPROVERS)
-            .map(|n| User::new(&users, &format!("approver-{n}")).with_key(binaries, &users))
-            .collect();
+        let names = (1..=APPROVERS).map(|n| format!("approver-{n}")).chain(["officer".into()]);
+        let mut approvers =
+            concurrently(names, |name| User::new(&users, &name).with_key(binaries, &users));
+        let officer = approvers.pop().expect("the officer");
         let initiator = User::new(&users, "initiator");
         let auditor = User::new(&users, "auditor");
-        let officer = User::new(&users, "officer").with_key(binaries, &users);
         let administrator = User::new(&users, "administrator");
         let custodians = ["custodian-1", "custodian-2"].map(|name| User::new(&users, name));
         let spec = server.join("governance.toml");
@@ -194,13 +195,15 @@ impl Institution {
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = users.join("draft.json");
         let genesis = apply_genesis(binaries, &config, &draft, &approvers);
+        // The first token creates the database.
         initiator.token(binaries, &config, &["initiator"]);
-        auditor.token(binaries, &config, &["auditor"]);
-        officer.token(binaries, &config, &["officer"]);
-        administrator.token(binaries, &config, &["administrator"]);
-        for approver in &approvers {
-            approver.token(binaries, &config, &["approver", "initiator"]);
-        }
+        let mut holders = vec![
+            (&auditor, vec!["auditor"]),
+            (&officer, vec!["officer"]),
+            (&administrator, vec!["administrator"]),
+        ];
+        holders.extend(approvers.iter().map(|approver| (approver, vec!["approver", "initiator"])));
+        concurrently(holders, |(user, roles)| user.token(binaries, &config, &roles));
         Self { initiator, approvers, auditor, officer, administrator, custodians, genesis }
     }
 }
@@ -216,14 +219,14 @@ fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[
         .arg(draft));
     let mut command = binaries.server();
     command.args(["genesis", "apply", "--config"]).arg(config).arg("--draft").arg(draft);
-    for approver in approvers {
+    command.args(concurrently(approvers, |approver| {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
         let mut sign = binaries.cli();
         sign.args(["genesis", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
         // Signing needs no server.
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));
-        command.arg(&signature);
-    }
+        signature
+    }));
     let response: Value = serde_json::from_str(&run(&command)).expect("JSON");
     response["genesis"].as_str().expect("the genesis leaf").to_owned()
 }

@@ -16,6 +16,10 @@ use crate::regtest::process::{Process, free_port};
 /// signature's time is rounded down.
 const REPLAY_WINDOW: Duration = Duration::from_secs(11);
 
+/// How often the observer polls its nodes, in milliseconds. It attests at most every fifth poll, and
+/// every deposit waits for that.
+const OBSERVER_POLL_MS: u64 = 100;
+
 /// The integrator's order callback, against which auto-approvers check each order.
 #[derive(Clone)]
 pub struct OrderCallback {
@@ -38,17 +42,15 @@ pub struct Integration {
 }
 
 impl Integration {
-    /// Enrolls and starts the services, and adds the sample data. The observer polls its nodes every
-    /// `poll_ms` milliseconds.
+    /// Enrolls and starts the services, and adds the sample data.
     pub fn start(
         deployment: &Deployment,
         orders: Option<&OrderCallback>,
-        poll_ms: u64,
         configure: impl FnOnce(&mut MirrorSetup),
     ) -> Self {
         let binaries = &deployment.desk.binaries;
         // Enrollments come first and in turn, because each one outdates the others' approval messages.
-        let (compliance, origin) = configure_compliance(deployment, poll_ms);
+        let (compliance, origin) = configure_compliance(deployment);
         let mut mirror = deployment.configure_mirror(|setup| {
             setup.has_liar = true;
             setup.compliance = Some(origin);
@@ -73,12 +75,12 @@ impl Integration {
 }
 
 /// Enrolls and configures the compliance server. Returns its directory and its origin.
-fn configure_compliance(deployment: &Deployment, poll_ms: u64) -> (PathBuf, String) {
+fn configure_compliance(deployment: &Deployment) -> (PathBuf, String) {
     let directory = deployment.root.join("compliance");
     let identity = enroll_service_account(deployment, &directory, &["compliance", "observer"]);
     let (port, nodes) = (free_port(), deployment.networks.configuration());
     let config = format!(
-        "{identity}\n[console]\nlisten = \"127.0.0.1:{port}\"\n\n[observer]\npoll_ms = {poll_ms}\n{nodes}"
+        "{identity}\n[console]\nlisten = \"127.0.0.1:{port}\"\n\n[observer]\npoll_ms = {OBSERVER_POLL_MS}\n{nodes}"
     );
     std::fs::write(directory.join("compliance.toml"), config).expect("a file");
     (directory, format!("http://localhost:{port}"))

@@ -155,9 +155,7 @@ impl Deployment {
         let binaries = Binaries::built();
         let port = port.unwrap_or_else(free_port);
         let Initialized { institution, mut signers } = initialized;
-        for signer in &mut signers {
-            signer.start();
-        }
+        concurrently(&mut signers, SignerProcess::start);
         let server = ServerProcess::configure(&binaries, &root, &signers, &networks, port);
         if let Some(location) = log {
             server.add(&format!("\n[log_store]\nlocation = {location:?}\n"));
@@ -311,4 +309,21 @@ pub(crate) fn write_private(path: &Path, content: impl AsRef<[u8]>) {
 /// Returns a random string, for passphrases and PINs.
 pub(crate) fn random_text() -> String {
     uuid::Uuid::new_v4().simple().to_string()
+}
+
+/// Runs `step` on each item in a thread of its own, and returns the results in order. Most of a
+/// deployment's startup time goes into Argon2id, which uses one core per process.
+fn concurrently<I: Send, R: Send>(
+    items: impl IntoIterator<Item = I>,
+    step: impl Fn(I) -> R + Sync,
+) -> Vec<R> {
+    std::thread::scope(|scope| {
+        let step = &step;
+        let threads: Vec<_> =
+            items.into_iter().map(|item| scope.spawn(move || step(item))).collect();
+        let results = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+        results
+            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
 }

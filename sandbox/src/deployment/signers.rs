@@ -35,7 +35,7 @@ pub struct SignerProcess {
 impl SignerProcess {
     /// Creates the identities of all signers.
     pub fn init_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
-        (1..=MPC_PARTICIPANTS + 1).map(|number| Self::init(binaries, root, number)).collect()
+        super::concurrently(1..=MPC_PARTICIPANTS + 1, |number| Self::init(binaries, root, number))
     }
 
     /// Creates the identity of another signer, without an HSM.

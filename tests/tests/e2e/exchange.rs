@@ -25,7 +25,7 @@ fn an_exchange_pays_only_its_own_orders() {
     let port = free_port();
     let orders = serve_orders(port);
     let callback = OrderCallback { url: format!("http://127.0.0.1:{port}/orders"), token: None };
-    let integration = Integration::start(&strongroom, Some(&callback), 200, |_| ());
+    let integration = Integration::start(&strongroom, Some(&callback), |_| ());
     let units = MAX_ETHER_A_DAY.to_string();
     let max = json!({ "amount": { "asset": NETWORK.native_asset(), "units": units } });
     let limit = json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": max } });

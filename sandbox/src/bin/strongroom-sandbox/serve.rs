@@ -22,8 +22,8 @@ use crate::{Run, lifecycle};
 /// The file with the URL and the API token, for a shell to source.
 const ENVIRONMENT_FILE: &str = "sandbox.env";
 
-/// The polling interval of automatic mining and approvals, and of the server's and the observer's
-/// block scans, in milliseconds.
+/// The polling interval of automatic mining and approvals, and of the server's block scans, in
+/// milliseconds.
 const TICK_MS: u64 = 500;
 
 /// Runs the sandbox until SIGINT or SIGTERM.
@@ -50,7 +50,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let router =
         Proxy { server_port, mirror: Arc::clone(&route), jobs: jobs.clone() }.into_router();
     runtime.spawn(async move { axum::serve(listener, router).await });
-    let integration = Integration::start(&deployment, orders.as_ref(), TICK_MS, |mirror| {
+    let integration = Integration::start(&deployment, orders.as_ref(), |mirror| {
         mirror.origin = Some(url.clone());
         mirror.max_staleness_s = Some(options.max_staleness);
         mirror.allow_local_webhooks();

@@ -2312,6 +2312,7 @@ export interface components {
             /**
              * Format: date-time
              * @description When witnesses last confirmed that they had cosigned no later entry.
+             * @example 2026-01-31T12:00:00Z
              */
             as_of?: string | null;
             /**
@@ -2330,7 +2331,10 @@ export interface components {
              * @example mirror
              */
             object: string;
-            /** @description Why the mirror has halted, or why its last attempt to follow the log failed. */
+            /**
+             * @description Why the mirror has halted, or why its last attempt to follow the log failed.
+             * @example the custody server doesn't respond
+             */
             problem?: string | null;
             /**
              * @description `current`, `stale` or `halted`. Unless it is `current`, most routes respond with 503.
@@ -2380,7 +2384,10 @@ export interface components {
              * @example rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs
              */
             address: string;
-            /** @description The payee's VASP, if it doesn't support TRP. */
+            /**
+             * @description The payee's VASP, if it doesn't support TRP.
+             * @example Example Exchange Ltd
+             */
             contact?: string | null;
             /**
              * @description The address's network.
@@ -2394,7 +2401,10 @@ export interface components {
             own?: boolean;
             /** @description The payee's identity. Not needed with `own`. */
             person?: components["schemas"]["Person"] | null;
-            /** @description The travel address that the payee received from their VASP. */
+            /**
+             * @description The travel address that the payee received from their VASP.
+             * @example ta2W2HPKfHxgSgrzY178knqXHg1H3jfeQrwQ9JrKBs9wv
+             */
             travel_address?: string | null;
         };
         /** @description The identity of a natural person or company, as screened against sanctions lists. */
@@ -2415,7 +2425,13 @@ export interface components {
              * @example true
              */
             is_company?: boolean;
-            /** @description The lines of the postal address. The last one is the town. */
+            /**
+             * @description The lines of the postal address. The last one is the town.
+             * @example [
+             *       "12 St James's Square",
+             *       "London"
+             *     ]
+             */
             lives_at?: string[];
             /**
              * @description All known names, in any script: 1 to 16 names of up to 256 characters. The first is the legal

@@ -279,6 +279,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         }
     }
     let expected = [
+        "add_payee",
         "ask_graphql",
         "cancel_transfer",
         "derive_address",
@@ -299,6 +300,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "read_unconfirmed_deposits",
         "request_transfer",
         "search_custody",
+        "set_client_identity",
         "sign_transfer",
     ];
     assert_eq!(reached, BTreeSet::from(expected));

@@ -125,8 +125,9 @@ async fn other_files_are_unreadable_as_read_models() {
 }
 
 /// Projections that stay empty with this log, so nothing can be deleted from them.
-const NEVER_FILLED: [&str; 16] = [
+const NEVER_FILLED: [&str; 17] = [
     "name_requests",
+    "repeated_orders",
     "refusals",
     "partial_signatures",
     "book_transfers",

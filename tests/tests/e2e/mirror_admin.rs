@@ -60,7 +60,7 @@ fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
     std::fs::write(mirror.config(), config).unwrap();
 }
 
-fn only_a_false_alarm_is_resumed(mirror: &mut Mirror) {
+fn only_a_spurious_halt_is_resumed(mirror: &mut Mirror) {
     let size = mirror.await_head();
     mirror.liar().tell(Lie::Fork);
     mirror.await_state("halted");
@@ -191,7 +191,7 @@ fn an_operator_runs_a_mirror() {
         setup.allow_local_webhooks();
     });
     check_and_tokens_work_before_and_after_the_first_start(&mut mirror);
-    only_a_false_alarm_is_resumed(&mut mirror);
+    only_a_spurious_halt_is_resumed(&mut mirror);
     personal_data_reaches_only_the_compliance_server(&strongroom, &mut mirror);
     a_rollback_is_resumed_once_accepted(&mut strongroom, &mut mirror);
     mirror.stop();

@@ -92,6 +92,12 @@ impl Sandbox {
 impl Drop for Sandbox {
     fn drop(&mut self) {
         run_binary(self.directory.path(), &["stop"]);
+        // A failed route only refers to this file, which is deleted with the directory.
+        if std::thread::panicking() {
+            let log =
+                std::fs::read_to_string(self.directory.path().join(".strongroom/sandbox.log"));
+            eprintln!("sandbox.log:\n{}", log.unwrap_or_default());
+        }
     }
 }
 

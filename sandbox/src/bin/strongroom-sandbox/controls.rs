@@ -94,8 +94,6 @@ impl Sandbox {
     /// Stops all services and nodes.
     pub(crate) fn stop(mut self) {
         drop(self.integration);
-        // litecoind would wait 30 seconds for the proxy's idle connections.
-        drop(self.nodes);
         self.deployment.stop();
     }
 

@@ -69,7 +69,9 @@ impl NodeLiar {
             let head = format!("network = \"{network}\"\nurl = \"");
             let url = config.split_once(&head).and_then(|(_, rest)| rest.split_once('"'));
             let url = url.expect("a node").0.to_owned();
-            let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+            // At shutdown, litecoind waits 30 seconds for idle connections.
+            let http = reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0);
+            let http = http.build().expect("a client");
             let node = Node { http, url: url.clone(), memory: Arc::clone(&memory) };
             let port = listen(&runtime, Router::new().fallback(serve).with_state(node));
             config =

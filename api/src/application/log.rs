@@ -126,10 +126,11 @@ impl Application {
     /// Returns once the log has an entry after a position, or after `max_wait`.
     async fn wait_for_entry(&self, after: u64, max_wait: Duration) -> Result<(), ApiError> {
         let log = self.bus().log();
+        let next = position_after(after)?;
         if max_wait.is_zero() || log.head().position.get() > after {
             return Ok(());
         }
-        let mut subscription = log.subscribe(position_after(after)?);
+        let mut subscription = log.subscribe(next);
         match tokio::time::timeout(max_wait, subscription.next_batch()).await {
             Ok(batch) => self.stop_if_corrupt(batch.map(|_| ())),
             Err(_elapsed) => Ok(()),
@@ -200,11 +201,11 @@ pub(super) fn wait_limit(field: &str, seconds: Option<u64>) -> Result<Duration, 
     Ok(Duration::from_secs(seconds))
 }
 
-fn position_after(after: u64) -> Result<Position, ApiError> {
-    after
-        .checked_add(1)
-        .and_then(Position::new)
-        .ok_or_else(|| ApiError::Malformed(format!("{after} can't be a position in the log")))
+/// Validates the parameter `after`, and returns the position that follows it.
+pub(super) fn position_after(after: u64) -> Result<Position, ApiError> {
+    after.checked_add(1).and_then(Position::new).ok_or_else(|| {
+        ApiError::invalid_field("after", format!("{after} can't be a position in the log"))
+    })
 }
 
 fn entry_view(record: &Record) -> views::LogEntry {

@@ -155,6 +155,7 @@ impl Application {
             covered.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         }
         let after = medium.after.unwrap_or(last_read);
+        super::log::position_after(after)?;
         let mut checkpoints = self.custody()?.checkpoints.for_medium(after);
         if medium.small.unwrap_or_default() {
             checkpoints = needed_checkpoints(&checkpoints, &approval_times);

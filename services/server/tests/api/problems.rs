@@ -56,6 +56,8 @@ async fn bad_input_names_the_field_and_changes_nothing() {
         ("/transactions?state=odd", "state"),
         ("/events?limit=many", "limit"),
         ("/log/entries?limit=many", "limit"),
+        ("/log/entries?after=9223372036854775808", "after"),
+        ("/log/checkpoint/next?after=9223372036854775808", "after"),
         ("/log/head?limit=1", "limit"),
     ] {
         let response = server.get(&eve, path).await;

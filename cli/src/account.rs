@@ -4,8 +4,9 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_domain::{Asset, ClientId, account::AccountKind, policy::Label};
+use strongroom_terminal::{CliOutput, parse_label};
 
-use crate::{CliOutput, UserConfigFile, parse_label};
+use crate::UserConfigFile;
 
 /// The subcommands of `strongroom account`.
 #[derive(Subcommand)]

@@ -21,12 +21,13 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::terminal_size;
+use strongroom_terminal::{CliOutput, cant_write, wait_for};
 use strongroom_transport::{
     MEDIUM_FILE,
     codes::{Content, Scan, check_size, show, until_enter},
 };
 
-use crate::{CliOutput, UserConfigFile, cant_write, new_wallet::field, wait_for};
+use crate::{UserConfigFile, new_wallet::field};
 
 /// A batch is written out once it reaches this many entries or bytes. Signers accept lines of up to
 /// 16 MiB.

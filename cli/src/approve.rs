@@ -9,10 +9,11 @@ use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::{Head, ProposalId, UserId, approval_message::Vote, policy::is_hidden};
+use strongroom_terminal::{CliOutput, wait_for};
 
 use crate::{
-    CheckedBulkApproval, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
-    bulk_approval::left_out_lines, wait_for,
+    CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile,
+    bulk_approval::left_out_lines,
 };
 
 /// The arguments of `strongroom approve`.

@@ -3,13 +3,13 @@
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use strongroom_secrets::LogOutput;
+use strongroom_terminal::{CliOutput, explain_refusal, wait_for};
 
 use crate::{
-    AccountCommand, AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand,
+    AccountCommand, AirgapCommand, Approve, KeyCommand, LightningCommand, PriceCommand,
     PsbtCommand, ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, enrollment_file,
-    explain_refusal, follow, genesis::GenesisCommand, halt::HaltArguments,
-    identity::IdentityCommand, invite::Invite, policy::PolicyCommand, rollback::LogCommand,
-    user::UserCommand, wait_for,
+    follow, genesis::GenesisCommand, halt::HaltArguments, identity::IdentityCommand,
+    invite::Invite, policy::PolicyCommand, rollback::LogCommand, user::UserCommand,
 };
 
 /// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.

@@ -8,9 +8,8 @@ use serde_json::Value;
 use strongroom_domain::policy::is_hidden;
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
+use strongroom_terminal::refusal_error;
 use uuid::Uuid;
-
-use crate::terminal::refusal_error;
 
 /// A client for one server's REST API, authenticated by an API token.
 ///

@@ -13,9 +13,10 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use strongroom_domain::{KeyId, TransferId};
 use strongroom_secrets::terminal_size;
+use strongroom_terminal::{CliOutput, cant_read, cant_write, read_json};
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
-use crate::{CliOutput, UserConfigFile, airgap::scan, cant_read, cant_write, read_json};
+use crate::{UserConfigFile, airgap::scan};
 
 /// The subcommands of `strongroom key proof`.
 #[derive(Subcommand)]

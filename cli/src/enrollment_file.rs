@@ -19,8 +19,9 @@ use strongroom_credentials::{
 };
 use strongroom_domain::{Digest, UserId, governance::enrollment_fingerprint, policy::Label};
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
+use strongroom_terminal::{CliOutput, cant_write, parse_label};
 
-use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
+use crate::UserConfigFile;
 
 /// An approver's public data, in the file `NAME.enrollment`.
 #[derive(Serialize, Deserialize)]

@@ -19,11 +19,12 @@ use strongroom_domain::{
     policy::Label,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
+use strongroom_terminal::{CliOutput, cant_read, read_json};
 
 use crate::{
-    CliOutput, OpenApprovalKey, UserConfigFile, cant_read,
+    OpenApprovalKey, UserConfigFile,
     enrollment_file::{approver_fingerprint, write_public},
-    read_json, reasons,
+    reasons,
 };
 
 #[derive(Subcommand)]

@@ -7,8 +7,9 @@ use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_domain::{Bytes, governance::UserChange, proposal::Subject};
+use strongroom_terminal::{CliOutput, read_json};
 
-use crate::{CliOutput, UserConfigFile, read_json};
+use crate::UserConfigFile;
 
 #[derive(Subcommand)]
 pub(crate) enum IdentityCommand {

@@ -7,8 +7,7 @@ use clap::Args;
 use serde_json::json;
 use strongroom_credentials::{Invitation, ServiceKind};
 use strongroom_secrets::{IfExists, write_durably};
-
-use crate::CliOutput;
+use strongroom_terminal::CliOutput;
 
 #[derive(Args)]
 pub(crate) struct Invite {

@@ -10,8 +10,9 @@ use anyhow::Result;
 use clap::Subcommand;
 use strongroom_domain::{Bytes, KeyId, SignerId, approval_key::ApprovalKey as EnrolledKey};
 use strongroom_secrets::read_new_passphrase;
+use strongroom_terminal::CliOutput;
 
-use crate::{CliOutput, KeyProofCommand, UserConfigFile, hsm_key::HsmApprovalKey};
+use crate::{KeyProofCommand, UserConfigFile, hsm_key::HsmApprovalKey};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 

@@ -7,7 +7,8 @@
 //!
 //! ```
 //! use clap::Parser as _;
-//! use strongroom_cli::{CliArguments, CliOutput};
+//! use strongroom_cli::CliArguments;
+//! use strongroom_terminal::CliOutput;
 //!
 //! // Checks that a policy decides as the examples beside it expect.
 //! let policy = "src/policy_file/tests/full.toml";
@@ -51,7 +52,6 @@ pub mod reasons;
 mod reserves;
 mod rollback;
 mod signer;
-mod terminal;
 mod user;
 mod user_config;
 mod wallet;
@@ -71,10 +71,6 @@ pub use new_wallet::{WalletNew, WalletPay};
 pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
-pub use terminal::{
-    CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json,
-    read_text, run_main, wait_for,
-};
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
 };

@@ -4,8 +4,9 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::{AccountId, Amount, WalletId};
+use strongroom_terminal::CliOutput;
 
-use crate::{CliOutput, UserConfigFile};
+use crate::UserConfigFile;
 
 /// The subcommands of `strongroom lightning`. Amounts are in satoshis.
 #[derive(Subcommand)]

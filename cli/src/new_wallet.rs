@@ -13,8 +13,9 @@ use strongroom_domain::{
     policy::{Policy, decimal_places, parse_amount},
 };
 use strongroom_secrets::{IfExists, write_durably};
+use strongroom_terminal::{CliOutput, cant_write, read_json};
 
-use crate::{AccountKindOption, CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
+use crate::{AccountKindOption, ServerClient, UserConfigFile};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

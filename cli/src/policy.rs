@@ -10,11 +10,11 @@ use strongroom_domain::{
     policy::{Groups, Label, Policy, lint, lint_observers},
     reason::ReasonRenderer,
 };
+use strongroom_terminal::{CliOutput, read_text, wait_for};
 
 use crate::{
-    CliOutput, UserConfigFile,
+    UserConfigFile,
     policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
-    read_text, wait_for,
 };
 
 #[derive(Subcommand)]

@@ -22,9 +22,10 @@ use strongroom_domain::{
 };
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
+use strongroom_terminal::{cant_read, cant_write, read_file, wait_for};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::{ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, read_file, wait_for};
+use crate::{ExtraUserConfigFile, OpenApprovalKey};
 
 #[cfg(test)]
 mod tests;

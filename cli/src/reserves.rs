@@ -5,8 +5,9 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::Digest;
+use strongroom_terminal::CliOutput;
 
-use crate::{CliOutput, UserConfigFile};
+use crate::UserConfigFile;
 
 /// The subcommands of `strongroom reserves`.
 #[derive(Subcommand)]

@@ -11,8 +11,9 @@ use strongroom_domain::{
     governance::{Rollback, RollbackSignature},
 };
 use strongroom_secrets::{IfExists, write_durably};
+use strongroom_terminal::{CliOutput, read_json};
 
-use crate::{CliOutput, UserConfigFile, read_json};
+use crate::UserConfigFile;
 
 #[derive(Subcommand)]
 pub(crate) enum LogCommand {

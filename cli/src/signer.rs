@@ -6,8 +6,9 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use strongroom_domain::SignerId;
+use strongroom_terminal::{CliOutput, cant_read, read_json};
 
-use crate::{CliOutput, UserConfigFile, cant_read, read_json};
+use crate::UserConfigFile;
 
 /// The subcommands of `strongroom signer`.
 #[derive(Subcommand)]

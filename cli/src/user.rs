@@ -5,8 +5,9 @@ use anyhow::{Context as _, Result};
 use clap::Subcommand;
 use serde_json::{Value, json};
 use strongroom_domain::UserId;
+use strongroom_terminal::CliOutput;
 
-use crate::{CliOutput, UserConfigFile};
+use crate::UserConfigFile;
 
 #[derive(Subcommand)]
 pub(crate) enum UserCommand {

@@ -11,10 +11,9 @@ use clap::{Args, Subcommand};
 use serde::Deserialize;
 use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
+use strongroom_terminal::{cant_read, wait_for};
 
-use crate::{
-    HaltConfig, OpenApprovalKey, ServerClient, cant_read, hsm_key::HsmApprovalKey, wait_for,
-};
+use crate::{HaltConfig, OpenApprovalKey, ServerClient, hsm_key::HsmApprovalKey};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 

@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Amount, Network, SignerId, WalletId};
+use strongroom_terminal::{CliOutput, read_json, wait_for};
 
 use crate::{
-    CliOutput, ServerClient, UserConfigFile,
+    ServerClient, UserConfigFile,
     new_wallet::{WalletNew, WalletPay, field},
-    read_json, wait_for,
 };
 
 /// The subcommands of `strongroom wallet`.

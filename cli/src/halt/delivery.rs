@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 
 use super::{HaltConfig, HaltTarget};
-use crate::CliOutput;
+use strongroom_terminal::CliOutput;
 
 /// How long to keep trying a signer that is restarting, or whose port is flooded.
 const RETRY_FOR: Duration = Duration::from_secs(10);

@@ -23,7 +23,9 @@ use strongroom_domain::{
 use tokio::time::timeout;
 
 use self::{delivery::deliver_to_all, setup::HaltSetup};
-use crate::{CliOutput, UserConfig, UserConfigFile, wait_for};
+use strongroom_terminal::{CliOutput, wait_for};
+
+use crate::{UserConfig, UserConfigFile};
 
 /// How long to wait for the server, which must not delay the result.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,7 +9,9 @@ use strongroom_domain::{Bytes, LogId, SignerId, policy::Label};
 use strongroom_secrets::{IfExists, write_durably};
 
 use super::{HaltConfig, HaltTarget};
-use crate::{CliOutput, UserConfigFile, read_json, read_text};
+use strongroom_terminal::{CliOutput, read_json, read_text};
+
+use crate::UserConfigFile;
 
 #[derive(Args)]
 pub(super) struct HaltSetup {

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use mimalloc::MiMalloc;
-use strongroom_cli::run_main;
 use strongroom_server::ServerArguments;
+use strongroom_terminal::run_main;
 
 /// Faster for the server than the C library's allocator. Neither wipes freed memory: secrets
 /// zeroize themselves.

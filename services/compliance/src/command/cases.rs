@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
-use strongroom_cli::{CliOutput, read_file};
 use strongroom_domain::UserId;
 use strongroom_secrets::{IfExists, make_private_directory, write_durably};
 use strongroom_service::clock;
+use strongroom_terminal::{CliOutput, read_file};
 use uuid::Uuid;
 
 use crate::{

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{CliOutput, ExtraUserConfigFile, parse_label, read_file, read_json};
+use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{
     ClientId, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
@@ -17,6 +17,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::LogLocation;
+use strongroom_terminal::{CliOutput, parse_label, read_file, read_json};
 
 use crate::{
     NameIndex,

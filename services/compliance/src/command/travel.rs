@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::json;
 use strongroom_chains::parse_address;
-use strongroom_cli::{CliOutput, read_json};
 use strongroom_domain::{Address, Asset, ClientId, Network, TransferId};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
+use strongroom_terminal::{CliOutput, read_json};
 
 use crate::{
     ComplianceStore,

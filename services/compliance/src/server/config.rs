@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_cli::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, UserId, governance::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultConfig};
@@ -18,6 +17,7 @@ use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_directory, read_secret};
 use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;
+use strongroom_terminal::{cant_read, read_file};
 use strongroom_webhooks::WebhookConfig;
 
 use super::{failed, site::ConsoleConfig};

@@ -14,13 +14,14 @@ use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::{CliOutput, enrollment_file::write_public, read_file, wait_for};
+use strongroom_cli::enrollment_file::write_public;
 use strongroom_secrets::{IfExists, Sealer, make_private_directory, read_secret, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
     copy::{CopyError, catch_up, check},
 };
+use strongroom_terminal::{CliOutput, read_file, wait_for};
 
 use crate::{
     admin::{

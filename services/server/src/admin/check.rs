@@ -6,10 +6,10 @@ use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use strongroom_api::config::Config;
-use strongroom_cli::{CliOutput, wait_for};
 use strongroom_http::direct_client;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::free_disk_bytes;
+use strongroom_terminal::{CliOutput, wait_for};
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},

@@ -16,8 +16,8 @@ use clap::Args;
 use rustix::fs::{Mode, OFlags};
 pub(crate) use strongroom_admin::OutputFile;
 use strongroom_api::config::Config;
-use strongroom_cli::{cant_read, cant_write};
 use strongroom_secrets::act_as_owner_of;
+use strongroom_terminal::{cant_read, cant_write};
 
 // The `--config` option, shared by all commands that work on the server's files.
 #[derive(Args)]

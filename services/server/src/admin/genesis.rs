@@ -15,10 +15,8 @@ use strongroom_api::{
     names,
 };
 use strongroom_cli::{
-    CliOutput,
     enrollment_file::write_public,
     genesis::{DraftFile, SignatureFile},
-    read_json, read_text, wait_for,
 };
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
@@ -28,6 +26,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::{Position, Record};
+use strongroom_terminal::{CliOutput, read_json, read_text, wait_for};
 
 use crate::{
     admin::{

@@ -12,7 +12,7 @@ use strongroom_api::names::UserNames;
 use strongroom_cli::{
     enrollment_file::{ApproverEnrollment, random_user},
     policy::read_policy,
-    policy_file, read_json,
+    policy_file,
 };
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
@@ -25,6 +25,7 @@ use strongroom_domain::{
     policy::Label,
     signer::SignerBuild,
 };
+use strongroom_terminal::read_json;
 
 /// `governance.toml`: the initial users, signers, quorums and policy. Paths are relative to this
 /// file's directory. After genesis, editing the file has no effect: changes require a quorum.

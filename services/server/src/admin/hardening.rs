@@ -6,7 +6,6 @@ use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use strongroom_admin::days_from_now;
 use strongroom_api::{access::ApiTokens, config::Config};
-use strongroom_cli::wait_for;
 use strongroom_domain::{
     freeze::HaltKeys,
     policy::{FindingKind, lint, lint_observers},
@@ -15,6 +14,7 @@ use strongroom_domain::{
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
 use strongroom_service::clock;
+use strongroom_terminal::wait_for;
 
 use crate::admin::{log::server_state, token::read_governance};
 

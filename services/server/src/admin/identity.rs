@@ -7,9 +7,9 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::CliOutput;
 use strongroom_domain::Digest;
 use strongroom_secrets::{KeySource, Reseal, read_new_passphrase, read_secret};
+use strongroom_terminal::CliOutput;
 
 use crate::{admin::config_file::ServerConfigFile, data_directory::DataDirectory};
 

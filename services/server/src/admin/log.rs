@@ -5,13 +5,13 @@ use std::{path::PathBuf, sync::Arc};
 use anyhow::{Result, anyhow};
 use strongroom_api::config::Config;
 use strongroom_chains::LogVerifier;
-use strongroom_cli::wait_for;
 use strongroom_domain::{RecordedEntry, State, audit::VerifiedState};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, PAGE_LIMIT, RawLog, RawRow, StoreOptions,
 };
+use strongroom_terminal::wait_for;
 
 use crate::{data_directory::DataDirectory, log_backend};
 

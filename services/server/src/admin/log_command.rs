@@ -6,13 +6,13 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use strongroom_cli::{CliOutput, wait_for};
 use strongroom_eventlog::export::ExportWriter;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
     ExportFile, LogLocation, Position,
     copy::{check, copy},
 };
+use strongroom_terminal::{CliOutput, wait_for};
 
 use crate::{
     admin::{ServerConfigFile, config_file::OutputFile, log, rollback::RollbackCommand},

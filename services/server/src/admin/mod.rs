@@ -30,9 +30,10 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_admin::TokenCommand;
 use strongroom_api::names::{self, Contact, Contacts};
-use strongroom_cli::{CliOutput, explain_refusal, log_warnings, read_json, wait_for};
+use strongroom_cli::log_warnings;
 use strongroom_domain::{UserId, policy::Label};
 use strongroom_store::OpenError;
+use strongroom_terminal::{CliOutput, explain_refusal, read_json, wait_for};
 
 use config_file::ServerConfigFile;
 

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_cli::{
-    CliOutput,
     policy::{print_findings, read_policy},
     policy_file,
 };
+use strongroom_terminal::CliOutput;
 
 use super::{ServerConfigFile, backtest::backtest, log};
 

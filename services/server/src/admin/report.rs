@@ -10,13 +10,14 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{CliOutput, ExtraUserConfigFile};
+use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{Timestamp, approval_message};
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
+use strongroom_terminal::CliOutput;
 
 use crate::admin::{ServerConfigFile, config_file::check_output_directory, log::walk};
 

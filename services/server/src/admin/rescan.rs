@@ -5,8 +5,8 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::scan_cursors::ScanCursors;
-use strongroom_cli::{CliOutput, wait_for};
 use strongroom_domain::Network;
+use strongroom_terminal::{CliOutput, wait_for};
 
 use crate::admin::{ServerConfigFile, log};
 

@@ -20,7 +20,7 @@ use indicatif::ProgressBar;
 use serde_json::json;
 use strongroom_api::{application::client_proof_file, config::Config};
 use strongroom_chains::wallet_lines;
-use strongroom_cli::{CliOutput, ExtraUserConfigFile, cant_write, wait_for};
+use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{
     Bytes, Event, LogId, RecordedEntry, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
@@ -30,6 +30,7 @@ use strongroom_eventlog::{
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
 use strongroom_secrets::{IfExists, make_private_directory, read_secret, write_durably};
+use strongroom_terminal::{CliOutput, cant_write, wait_for};
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 

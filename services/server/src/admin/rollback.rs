@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{CliOutput, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     Actor, Command, Head,
     governance::{LogRolledBack, Rollback},
 };
 use strongroom_service::clock;
+use strongroom_terminal::{CliOutput, read_json, wait_for};
 
 use crate::admin::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 

@@ -3,8 +3,9 @@
 //! own.
 
 use serde_json::json;
-use strongroom_cli::{Approve, CliOutput, UserConfigFile};
+use strongroom_cli::{Approve, UserConfigFile};
 use strongroom_domain::governance::Role;
+use strongroom_terminal::CliOutput;
 
 use crate::home::{Running, ServerHome, payment, user};
 

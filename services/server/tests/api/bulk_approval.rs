@@ -3,7 +3,8 @@
 
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_cli::{Approve, CliOutput, UserConfigFile};
+use strongroom_cli::{Approve, UserConfigFile};
+use strongroom_terminal::CliOutput;
 
 use crate::home::{Running, ServerHome, approval_key, payment};
 

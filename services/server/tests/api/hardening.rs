@@ -6,10 +6,10 @@ use std::fs;
 use clap::Parser as _;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::CliOutput;
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{Network, governance::UserChange};
 use strongroom_server::ServerArguments;
+use strongroom_terminal::CliOutput;
 
 use crate::home::{ServerHome, TestClock, USERS, admin, user};
 

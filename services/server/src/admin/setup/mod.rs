@@ -16,15 +16,12 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use reqwest::Url;
 use strongroom_api::{config::Config, sign_in::Site};
-use strongroom_cli::{
-    CliOutput, cant_read, cant_write,
-    enrollment_file::{write_public, write_random_secret},
-    read_json,
-};
+use strongroom_cli::enrollment_file::{write_public, write_random_secret};
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::Network;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
+use strongroom_terminal::{CliOutput, cant_read, cant_write, read_json};
 
 use crate::{
     admin::{ServerConfigFile, governance_spec::EnrollmentFile, log},

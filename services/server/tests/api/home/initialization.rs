@@ -12,7 +12,7 @@ use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
 use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, role_of};
-use strongroom_cli::{CliArguments, CliOutput};
+use strongroom_cli::CliArguments;
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
     AccountId, Address, KeyId, Network, UserId, WalletId, governance::GovernanceConfig,
@@ -23,6 +23,7 @@ use strongroom_server::ServerArguments;
 use strongroom_server::data_directory::DataDirectory;
 use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, StoreOptions};
+use strongroom_terminal::CliOutput;
 use tempfile::TempDir;
 
 use super::{ledger, witnesses};

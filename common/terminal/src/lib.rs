@@ -134,7 +134,7 @@ pub fn explain_refusal(error: anyhow::Error) -> anyhow::Error {
 }
 
 /// Formats a refusal with its message first and its error code, for scripts and searches, last.
-pub(crate) fn refusal_error(message: impl Display, code: &str) -> anyhow::Error {
+pub fn refusal_error(message: impl Display, code: &str) -> anyhow::Error {
     anyhow!("{message} (code {code})")
 }
 

@@ -75,7 +75,7 @@ enum Command {
     Custodians(console::airgap::CustodiansArguments),
     /// Manage a cosigner's key for multisig wallets on an air-gapped host
     #[command(subcommand)]
-    Offline(console::offline::Command),
+    Offline(console::multisig::Command),
     /// Inspect the HSM
     #[command(subcommand)]
     Hsm(console::hsm::Command),
@@ -138,7 +138,7 @@ fn main() -> ExitCode {
         Command::Restore(arguments) => console::restore::restore(&arguments),
         Command::Airgap(arguments) => console::airgap::run_session(&arguments),
         Command::Custodians(arguments) => console::airgap::custodians(&arguments),
-        Command::Offline(command) => console::offline::offline(&command),
+        Command::Offline(command) => console::multisig::offline(&command),
         Command::Hsm(command) => match console::hsm::run(&command) {
             Ok(code) => return code,
             Err(error) => Err(error),

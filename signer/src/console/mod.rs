@@ -9,7 +9,7 @@ pub(crate) mod backup;
 
 pub(crate) mod files;
 pub(crate) mod hsm;
-pub(crate) mod offline;
+pub(crate) mod multisig;
 
 pub(crate) mod airgap;
 pub(crate) mod restore;

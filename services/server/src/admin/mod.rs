@@ -11,7 +11,7 @@ mod config_file;
 mod genesis;
 mod governance_spec;
 mod hardening;
-mod identity;
+mod keys;
 mod log;
 mod log_command;
 mod policy;
@@ -65,7 +65,7 @@ enum Command {
     Log(log_command::LogCommand),
     /// Replace the server's keys or passphrase, for example after a breach.
     #[command(subcommand)]
-    Identity(identity::IdentityCommand),
+    Identity(keys::IdentityCommand),
     /// Back up the log, state, keys and configuration.
     ///
     /// The server can keep running.

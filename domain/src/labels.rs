@@ -5,8 +5,9 @@
 //! and must not change while approvers sign it.
 
 use crate::{
-    AccountId, Aggregate, ClientId, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, TextError,
-    Timestamp, WalletId, event::events, policy::Label, reasons, text::as_text,
+    AccountId, Aggregate, ClientId, Corrupt, ErrorCode, IdOrLabel, LookupError, ProposalId,
+    Refusal, SignerId, TextError, Timestamp, WalletId, event::events, policy::Label, reasons,
+    text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -120,6 +121,19 @@ impl Labels {
             let (_, present) = labels.last_key_value()?;
             Some((*labeled, present))
         })
+    }
+
+    /// Returns the one client that `reference` names, among the labeled ones and `others`.
+    pub fn find_client(
+        &self,
+        reference: &IdOrLabel,
+        others: impl IntoIterator<Item = ClientId>,
+    ) -> Result<ClientId, LookupError> {
+        let labeled = self.all().filter_map(|(entity, label)| {
+            let LabelTarget::Client(id) = entity else { return None };
+            Some((id, Some(label)))
+        });
+        reference.resolve("client", labeled.chain(others.into_iter().map(|id| (id, None))))
     }
 
     /// Returns a copy that has only these entities' labels.

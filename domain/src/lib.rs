@@ -73,6 +73,7 @@ mod event;
 pub mod freeze;
 pub mod governance;
 mod id;
+mod id_or_label;
 mod intent;
 pub mod key;
 pub mod labels;
@@ -137,6 +138,7 @@ pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, SuspensionId, TransferId, UserId, WalletId,
 };
+pub use id_or_label::{IdOrLabel, LookupError};
 pub use intent::{Intent, PaymentRequest, Priority};
 pub use network::{FundsModel, Network, NetworkClass, NetworkError, PublicNames, SignatureKind};
 pub use nft_id::NftId;

@@ -46,7 +46,7 @@ impl Controls {
         bus: Bus,
         projections: Projections,
     ) -> Result<Self, ControlError> {
-        let (controls, errors) = read_controls(directory);
+        let (controls, errors) = read_controls(Some(directory));
         match errors.into_iter().next() {
             Some(error) => Err(error),
             None => {

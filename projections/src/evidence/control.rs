@@ -6,7 +6,10 @@ use super::Period;
 use crate::{OpenError, schema};
 use rusqlite::{Connection, Row, Statement};
 use serde::{Deserialize, Serialize};
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 use strongroom_domain::{Asset, reason::ReasonRenderer};
 
 /// The columns that the population query must return.
@@ -202,37 +205,52 @@ pub struct ControlResult {
     pub remediation: Option<String>,
 }
 
-/// Reads the controls in `directory`. Returns the valid ones, sorted by section and ID, and an
-/// error for each invalid one.
-pub fn read_controls(directory: &Path) -> (Vec<Control>, Vec<ControlError>) {
+/// The file name and content of each control in `packaging/controls/`.
+const STANDARD_CONTROLS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/controls.rs"));
+
+/// Reads the controls in `directory`, or without one the standard controls that are built in.
+/// Returns the valid ones, sorted by section and ID, and an error for each invalid one.
+pub fn read_controls(directory: Option<&Path>) -> (Vec<Control>, Vec<ControlError>) {
     let wrong = |file: &Path, defect: ControlDefect| ControlError {
         file: file.display().to_string(),
         defect,
     };
+    let files = match directory {
+        Some(directory) => match control_files(directory) {
+            Ok(files) => files,
+            Err(defect) => return (Vec::new(), vec![wrong(directory, defect)]),
+        },
+        None => {
+            STANDARD_CONTROLS.iter().map(|&(name, text)| (name.into(), Ok(text.into()))).collect()
+        }
+    };
     let mut controls = Vec::new();
     let mut errors = Vec::new();
-    let files = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let files = files.unwrap_or_else(|error| {
-        errors.push(wrong(directory, error.into()));
-        Vec::new()
-    });
-    let paths = files.into_iter().map(|file| file.path());
-    for path in paths.filter(|path| path.extension().is_some_and(|kind| kind == "toml")) {
-        match read_control(&path) {
+    for (path, text) in files {
+        match text.map_err(ControlDefect::from).and_then(|text| parse_control(&path, &text)) {
             Ok(control) => controls.push(control),
             Err(defect) => errors.push(wrong(&path, defect)),
         }
-    }
-    if controls.is_empty() && errors.is_empty() {
-        errors.push(wrong(directory, ControlDefect::NoControls));
     }
     controls.sort_by(|left, right| (left.section, &left.id).cmp(&(right.section, &right.id)));
     (controls, errors)
 }
 
-fn read_control(path: &Path) -> Result<Control, ControlDefect> {
-    let text = fs::read_to_string(path)?;
-    let control: Control = toml::from_str(&text).map_err(Box::new)?;
+/// Returns the path and content of each TOML file in `directory`. There must be at least one.
+fn control_files(directory: &Path) -> Result<Vec<(PathBuf, io::Result<String>)>, ControlDefect> {
+    let mut files = Vec::new();
+    for file in fs::read_dir(directory)? {
+        let path = file?.path();
+        if path.extension().is_some_and(|kind| kind == "toml") {
+            let text = fs::read_to_string(&path);
+            files.push((path, text));
+        }
+    }
+    if files.is_empty() { Err(ControlDefect::NoControls) } else { Ok(files) }
+}
+
+fn parse_control(path: &Path, text: &str) -> Result<Control, ControlDefect> {
+    let control: Control = toml::from_str(text).map_err(Box::new)?;
     if path.file_stem().is_none_or(|name| name != control.id.as_str()) {
         return Err(ControlDefect::FileName { id: control.id });
     }

@@ -2,7 +2,7 @@
 
 use crate::questions::{four_transfers, open_epoch, request};
 use serde_json::Value;
-use std::{fs, path::Path};
+use std::fs;
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, SECURITY_OFFICER, signer, transfer},
@@ -28,7 +28,7 @@ const READS: &str = "SELECT position, kind AS subject FROM entries";
 const DELETES: &str = "DELETE FROM entries";
 
 fn controls() -> Vec<Control> {
-    let (controls, errors) = read_controls(Path::new(CONTROLS));
+    let (controls, errors) = read_controls(None);
     assert!(errors.is_empty(), "{errors:?}");
     controls
 }
@@ -154,7 +154,7 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
     let defect_in = |name: &str, text: &str| {
         let file = directory.path().join(format!("{name}.toml"));
         fs::write(&file, text).unwrap();
-        let (_, mut errors) = read_controls(directory.path());
+        let (_, mut errors) = read_controls(Some(directory.path()));
         fs::remove_file(file).unwrap();
         assert_eq!(errors.len(), 1, "{errors:?}");
         errors.remove(0).defect
@@ -177,7 +177,11 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
     ));
     assert!(matches!(edited("owner", "ownr"), Defect::Toml(_)));
     assert!(matches!(edited(READS, DELETES), Defect::NotReadOnly { .. }));
-    assert_eq!(read_controls(directory.path()).1.len(), 1, "an empty directory is a wrong one");
+    assert_eq!(
+        read_controls(Some(directory.path())).1.len(),
+        1,
+        "an empty directory is a wrong one"
+    );
 }
 
 #[test]

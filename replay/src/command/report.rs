@@ -29,9 +29,9 @@ pub(crate) struct Report {
     /// Run only the controls of this standard: soc2, iso27001, fips140, gdpr or aml.
     #[arg(long)]
     standard: Option<Standard>,
-    /// The directory with the controls that the institution used.
-    #[arg(long, default_value = "packaging/controls")]
-    controls: PathBuf,
+    /// The directory with the controls that the institution used. Default: the standard controls.
+    #[arg(long, value_name = "DIRECTORY")]
+    controls: Option<PathBuf>,
     /// The seed for sampling. Auditors should choose their own. Default: the log's root hash at the
     /// end of the period.
     #[arg(long)]
@@ -46,7 +46,7 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
-        let (controls, errors) = read_controls(&self.controls);
+        let (controls, errors) = read_controls(self.controls.as_deref());
         if let Some(error) = errors.first() {
             return Err(LogFinding::unreadable(error));
         }

@@ -54,7 +54,7 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
         mail.check()?;
     }
     if let Some(controls) = &config.controls {
-        let (_, errors) = read_controls(&controls.directory);
+        let (_, errors) = read_controls(Some(&controls.directory));
         if let Some(error) = errors.first() {
             return Err(ServeError::Setting(format!("[controls]: {error}")));
         }

@@ -64,7 +64,7 @@ impl ReportCommand {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Lint { controls } => {
-                let (controls, errors) = read_controls(controls);
+                let (controls, errors) = read_controls(Some(controls));
                 for error in &errors {
                     stdout.text(&format!("{error}\n"))?;
                 }
@@ -84,7 +84,7 @@ impl ReportExport {
                 "--from must be before --to, and --to must not be in the future",
             ));
         }
-        let (controls, errors) = read_controls(&self.controls);
+        let (controls, errors) = read_controls(Some(&self.controls));
         if let Some(error) = errors.first() {
             return Err(not_written(error));
         }

@@ -1,5 +1,6 @@
 //! Client accounts with their balances, and the holds that lock funds for transfers.
 
+use super::former_labels::{self, FORMER_LABELS};
 use crate::{
     ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, RowMisfit, Rows,
     objects::{LOG_POSITION, UPDATED_AT},
@@ -41,6 +42,7 @@ pub static ACCOUNTS: Projection = Projection {
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
+        FORMER_LABELS,
         Column::time("opened_at", "When the account was opened.").found_by(Lookup::Days),
         Column::id("client", "The client whose account it is.")
             .found_by(Lookup::Through(&CLIENTS))
@@ -111,7 +113,7 @@ pub static HOLDS: Projection = Projection {
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if let Some((LabelTarget::Account(id), label)) = logged.new_label() {
-        return rows.update(&[&id], label);
+        return rows.update(&[&id], former_labels::remember(rows, &id, label)?);
     }
     let (Stream::Account(id), Event::Account(event)) = (logged.stream, logged.event) else {
         return Ok(());

@@ -1,6 +1,9 @@
 //! Clients of the institution.
 
-use super::accounts::ACCOUNT_KINDS;
+use super::{
+    accounts::ACCOUNT_KINDS,
+    former_labels::{self, FORMER_LABELS},
+};
 use crate::{
     ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows,
     objects::{LOG_POSITION, UPDATED_AT},
@@ -27,6 +30,7 @@ pub static CLIENTS: Projection = Projection {
             .filterable()
             .optional(),
         Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
+        FORMER_LABELS,
         Column::time("created_at", "When the client was created.").found_by(Lookup::Days),
         Column::one_of(
             "kind",
@@ -73,7 +77,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = logged.event {
         (set.client, status_columns(&set.status))
     } else if let Some((LabelTarget::Client(client), label)) = logged.new_label() {
-        (client, label)
+        (client, former_labels::remember(rows, &client, label)?)
     } else {
         return Ok(());
     };

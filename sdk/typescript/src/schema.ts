@@ -929,6 +929,13 @@ export interface components {
              */
             created_at: string;
             /**
+             * @description Its first 20 earlier labels, which searches also match. Null if it never had another.
+             * @example [
+             *       "Example GmbH"
+             *     ]
+             */
+            former_labels: unknown;
+            /**
              * @description What the token's issuer has frozen at the client's addresses. It can't be spent. If it exceeds `total`, it locks future credits too.
              * @example 50000000
              */
@@ -1796,6 +1803,13 @@ export interface components {
              * @example user-17
              */
             external_id: string | null;
+            /**
+             * @description Its first 20 earlier labels, which searches also match. Null if it never had another.
+             * @example [
+             *       "Example GmbH"
+             *     ]
+             */
+            former_labels: unknown;
             /**
              * Format: uuid
              * @description The client's ID.

@@ -23,6 +23,8 @@ class Account(BaseModel):
     """The client whose account it is."""
     created_at: AwareDatetime
     """When the account was opened."""
+    former_labels: Any
+    """Its first 20 earlier labels, which searches also match. Null if it never had another."""
     frozen: int
     """What the token's issuer has frozen at the client's addresses. It can't be spent. If it exceeds `total`, it locks future credits too."""
     frozen_decimal: str | None = Field(...)
@@ -131,6 +133,8 @@ class ClientRecord(BaseModel):
     """When the client was created."""
     external_id: str | None = Field(...)
     """The client's ID in the institution's own systems. Null if it was created with its first account."""
+    former_labels: Any
+    """Its first 20 earlier labels, which searches also match. Null if it never had another."""
     id: str
     """The client's ID."""
     kind: str | None = Field(...)

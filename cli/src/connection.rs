@@ -4,11 +4,11 @@
 use std::{error::Error, time::Duration};
 
 use anyhow::{Result, anyhow};
+use reqwest::{Method, StatusCode};
 use serde_json::Value;
-use strongroom_domain::policy::is_hidden;
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
-use strongroom_terminal::refusal_error;
+use strongroom_terminal::{Failure, FailureKind, sanitize};
 use uuid::Uuid;
 
 /// A client for one server's REST API, authenticated by an API token.
@@ -35,41 +35,50 @@ impl ServerClient {
 
     /// Sends a GET request and returns the JSON response. `path` is relative to `/api/v1`.
     pub async fn get(&self, path: &str) -> Result<Value> {
-        self.send(self.client.get(format!("{}/api/v1{path}", self.server))).await
+        self.parse(&self.get_text(path).await?)
     }
 
     /// Sends a POST request and returns the JSON response. Every call uses a new idempotency key,
     /// so repeating a call repeats its effect.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        let request = self.client.post(format!("{}/api/v1{path}", self.server));
-        self.send(request.header("idempotency-key", Uuid::now_v7().to_string()).json(body)).await
+        let key = Uuid::now_v7().to_string();
+        self.parse(&self.request(Method::POST, path, Some(body), Some(&key)).await?)
     }
 
     /// Like [`Self::get`], for a response that isn't JSON.
     pub async fn get_text(&self, path: &str) -> Result<String> {
-        let request = self.client.get(format!("{}/api/v1{path}", self.server));
-        let (status, text) = self.fetch(request).await?;
-        if status.is_success() {
-            Ok(text)
-        } else {
-            Err(response_error(&self.server, status, &text))
-        }
+        self.request(Method::GET, path, None, None).await
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value> {
-        let (status, text) = self.fetch(request).await?;
-        // The response may come from a proxy, in which case it isn't JSON.
-        match serde_json::from_str(&text) {
-            Ok(body) if status.is_success() => Ok(body),
-            Ok(_) | Err(_) => Err(response_error(&self.server, status, &text)),
-        }
-    }
-
-    /// Returns the response's status and body.
-    async fn fetch(
+    /// Sends any request, and returns the body of its response.
+    pub(crate) async fn request(
         &self,
-        request: reqwest::RequestBuilder,
-    ) -> Result<(reqwest::StatusCode, String)> {
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        idempotency_key: Option<&str>,
+    ) -> Result<String> {
+        let mut request = self.client.request(method, format!("{}/api/v1{path}", self.server));
+        if let Some(key) = idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        if let Some(body) = body {
+            request = request.json(body);
+        }
+        self.send(request).await
+    }
+
+    /// Fails with the server's explanation unless it is ready to serve requests.
+    pub(crate) async fn check_readiness(&self) -> Result<()> {
+        self.send(self.client.get(format!("{}/readyz", self.server))).await.map(drop)
+    }
+
+    /// A successful response that isn't JSON comes from something other than the server.
+    fn parse(&self, body: &str) -> Result<Value> {
+        serde_json::from_str(body).map_err(|_| response_error(&self.server, StatusCode::OK, ""))
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<String> {
         let failed_request = |error: reqwest::Error| failed(&self.server, &error);
         let response =
             request.bearer_auth(self.token.expose()).send().await.map_err(failed_request)?;
@@ -77,7 +86,12 @@ impl ServerClient {
         let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed_request)?;
         let body =
             body.ok_or_else(|| anyhow!("the server {}: its response is too large", self.server))?;
-        Ok((status, String::from_utf8_lossy(&body).into_owned()))
+        let body = String::from_utf8_lossy(&body).into_owned();
+        if status.is_success() {
+            Ok(body)
+        } else {
+            Err(response_error(&self.server, status, &body))
+        }
     }
 }
 
@@ -92,12 +106,12 @@ pub(crate) fn next_cursor(page: &Value) -> Option<&str> {
 }
 
 /// Turns an unsuccessful response into a one-line error that starts with the server's message.
-fn response_error(server: &str, status: reqwest::StatusCode, body: &str) -> anyhow::Error {
+fn response_error(server: &str, status: StatusCode, body: &str) -> anyhow::Error {
     let problem: Value = serde_json::from_str(body).unwrap_or_default();
     // A compromised server must not be able to send escape sequences to the terminal.
-    let field = |name: &str| Some(problem.get(name)?.as_str()?.replace(is_hidden, "?"));
-    match (field("detail").or_else(|| field("title")), field("code")) {
-        (Some(detail), Some(code)) => refusal_error(detail, &code),
+    let field = |name: &str| Some(sanitize(problem.get(name)?.as_str()?));
+    let error = match (field("detail").or_else(|| field("title")), field("code")) {
+        (Some(detail), Some(code)) => Failure::refusal(detail, &code),
         (Some(detail), None) => anyhow!("{detail} (HTTP {status})"),
         // A proxy can fail after it has forwarded the request.
         (None, _) if status.is_server_error() => anyhow!(
@@ -105,22 +119,37 @@ fn response_error(server: &str, status: reqwest::StatusCode, body: &str) -> anyh
              so check before you retry"
         ),
         (None, _) => anyhow!("{server} isn't a Strongroom server: it returned {status}"),
+    };
+    match status.as_u16() {
+        401 | 403 => Failure::error(FailureKind::NotAuthorized, error),
+        502..=504 => Failure::error(FailureKind::Unreachable, error),
+        _ => error,
     }
 }
 
 /// Describes a transport error by its root cause, such as a refused connection.
 fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
-    if error.is_timeout() {
-        return anyhow!(
-            "the server {server}: it didn't respond in time. The request may have taken effect: check \
-             before you repeat it"
-        );
-    }
     let mut cause: &dyn Error = error;
     while let Some(inner) = cause.source() {
         cause = inner;
     }
-    anyhow!("the server {server}: {cause}")
+    let message = if error.is_builder() {
+        return anyhow!(
+            "can't send a request to {server}: {cause}. Check `server` in your configuration"
+        );
+    } else if error.is_connect() {
+        format!("can't reach the server {server}: {cause}. Check that it is running")
+    } else {
+        let problem = if error.is_timeout() {
+            "it didn't respond in time".to_owned()
+        } else {
+            cause.to_string()
+        };
+        format!(
+            "the server {server}: {problem}. The request may have taken effect: check before you repeat it"
+        )
+    };
+    Failure::error(FailureKind::Unreachable, message)
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use strongroom_cli::CliArguments;
 use strongroom_terminal::run_main;
 
 fn main() -> ExitCode {
-    run_main(|stdout| CliArguments::parse().run(stdout))
+    run_main(CliArguments::run)
 }

@@ -6,11 +6,11 @@ use crate::{
     prepared::{Depth, Prepared, Raw},
     source::{LogSource, PAGE_ENTRIES},
 };
-use indicatif::ProgressBar;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
 use std::thread::JoinHandle;
 use strongroom_eventlog::export::RawEntry;
+use strongroom_terminal::ProgressMeter;
 
 /// A batch ends after this many bytes or [`PAGE_ENTRIES`] entries, which is enough to make the cost
 /// of the handoff negligible.
@@ -42,7 +42,7 @@ pub(crate) struct Threads {
     /// The entries of `batch` that were checked.
     checked_pairs: Vec<RawEntry>,
     source: Option<LogSource>,
-    progress: ProgressBar,
+    progress: ProgressMeter,
 }
 
 struct Worker {
@@ -110,7 +110,7 @@ fn thread_ended() -> LogFinding {
 /// source after a fault.
 impl Drop for Threads {
     fn drop(&mut self) {
-        self.progress.finish_and_clear();
+        self.progress.finish();
     }
 }
 

@@ -5,14 +5,14 @@ use crate::{
     finding::LogFinding,
     prepared::Raw,
 };
-use indicatif::{ProgressBar, ProgressStyle};
 use std::collections::VecDeque;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use strongroom_eventlog::Head;
 use strongroom_eventlog::export::{ExportReader, RawEntry};
 use strongroom_store::{LogLocation, RawLog, RawRow, StoreOptions};
+use strongroom_terminal::ProgressMeter;
 
 /// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
@@ -38,8 +38,11 @@ struct StoredLog {
 /// A sequential reader of a log's unverified entries, from a database or an export.
 pub struct LogSource {
     kind: SourceKind,
-    /// Counts the entries read. The bar disappears when it is dropped.
-    pub(crate) progress: ProgressBar,
+    /// The size of an export in a regular file. It doesn't state its number of entries, so its
+    /// progress is measured in bytes.
+    file_bytes: Option<u64>,
+    /// Counts what has been read. The bar disappears when it is dropped.
+    pub(crate) progress: ProgressMeter,
 }
 
 enum SourceKind {
@@ -74,8 +77,9 @@ impl LogSource {
             return Self::store(&LogLocation::Sqlite(path.to_owned()), password_file);
         }
         // A pipe can't be read twice, so put back what was read.
-        let input = io::Cursor::new(start).chain(file);
-        Ok(Self::reader(Box::new(BufReader::with_capacity(BUFFER_BYTES, input))))
+        let file_bytes = file.metadata().ok().filter(Metadata::is_file).map(|file| file.len());
+        let input = BufReader::with_capacity(BUFFER_BYTES, io::Cursor::new(start).chain(file));
+        Ok(Self { file_bytes, ..Self::reader(Box::new(input)) })
     }
 
     /// Creates a source that reads a single-file export from `input`.
@@ -84,7 +88,7 @@ impl LogSource {
     }
 
     fn new(kind: SourceKind) -> Self {
-        Self { kind, progress: ProgressBar::hidden() }
+        Self { kind, file_bytes: None, progress: ProgressMeter::hidden() }
     }
 
     fn store(place: &LogLocation, password_file: Option<PathBuf>) -> Result<Self, LogFinding> {
@@ -98,33 +102,32 @@ impl LogSource {
         Ok(Self::new(SourceKind::Log(Box::new(stored))))
     }
 
-    /// Shows a progress bar while the source is read, if standard error is a terminal.
+    /// Reports the progress on standard error while the source is read.
     #[must_use]
     pub fn with_progress(self) -> Self {
-        let progress = match &self.kind {
-            SourceKind::Log(stored) => ProgressBar::new(stored.head_at_start.position.get()),
-            SourceKind::Segments(segments) => ProgressBar::new(segments.manifest.last),
-            SourceKind::Export(_) => ProgressBar::no_length(),
+        let unit = if self.file_bytes.is_some() { "bytes" } else { "entries" };
+        let total = match &self.kind {
+            SourceKind::Log(stored) => Some(stored.head_at_start.position.get()),
+            SourceKind::Segments(segments) => Some(segments.manifest.last),
+            SourceKind::Export(_) => self.file_bytes,
         };
-        let template = match progress.length() {
-            Some(_) => "{wide_bar} {human_pos} of {human_len} entries, {per_sec}, {eta} to go",
-            None => "{human_pos} entries, {per_sec}, {elapsed}",
-        };
-        if let Ok(style) = ProgressStyle::with_template(template) {
-            progress.set_style(style);
-        }
-        Self { progress, ..self }
+        Self { progress: ProgressMeter::start("Reading the log", unit, total), ..self }
     }
 
     /// Returns the next entry with its payload and stored position, or `None` at the end.
     pub fn read(&mut self) -> Result<Option<Raw>, LogFinding> {
-        self.progress.inc(1);
         let mut pair = RawEntry::default();
         let has_entry = match &mut self.kind {
-            SourceKind::Log(stored) => return stored.next(),
+            SourceKind::Log(stored) => {
+                self.progress.advance(1);
+                return stored.next();
+            }
             SourceKind::Export(reader) => reader.read(&mut pair)?,
             SourceKind::Segments(segments) => segments.read(&mut pair)?,
         };
+        // The entry and its payload each end with a newline.
+        let bytes = pair.entry.len().saturating_add(pair.payload.len()).saturating_add(2);
+        self.progress.advance(self.file_bytes.map_or(1, |_| bytes as u64));
         Ok(has_entry.then_some(Raw { stored_position: None, pair }))
     }
 

@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use strongroom_compliance::ComplianceCommand;
-use strongroom_terminal::{explain_refusal, run_main};
+use strongroom_terminal::run_main;
 
 fn main() -> ExitCode {
-    run_main(|stdout| ComplianceCommand::parse().run(stdout).map_err(explain_refusal))
+    run_main(|command: ComplianceCommand, stdout| command.run(stdout))
 }

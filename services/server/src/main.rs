@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use mimalloc::MiMalloc;
 use strongroom_server::ServerArguments;
 use strongroom_terminal::run_main;
@@ -13,5 +12,5 @@ use strongroom_terminal::run_main;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    run_main(|stdout| ServerArguments::parse().run(stdout))
+    run_main(ServerArguments::run)
 }

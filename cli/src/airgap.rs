@@ -1,4 +1,4 @@
-//! `strongroom airgap`: carries the log to air-gapped signers, on removable media or as QR codes,
+//! `strongroom signer airgap`: carries the log to air-gapped signers, on removable media or as QR codes,
 //! and brings their responses back.
 //!
 //! The export holds the same requests that a connected signer receives, one per line: log entries,
@@ -16,18 +16,18 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    SignerId,
+    IdOrLabel,
     protocol::{LogEntry, SignerRequest},
 };
 use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::terminal_size;
-use strongroom_terminal::{CliOutput, cant_write, wait_for};
+use strongroom_terminal::{CliOutput, ProgressMeter, cant_write, counted};
 use strongroom_transport::{
     MEDIUM_FILE,
     codes::{Content, Scan, check_size, show, until_enter},
 };
 
-use crate::{UserConfigFile, new_wallet::field};
+use crate::{fields::Fields as _, lookup::SIGNER, session::Session};
 
 /// A batch is written out once it reaches this many entries or bytes. Signers accept lines of up to
 /// 16 MiB.
@@ -35,45 +35,47 @@ const MAX_BATCH_ENTRIES: usize = 512;
 const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
 const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
-                      At the signer's host: strongroom-signer airgap --data DIRECTORY --in THIS-MEDIUM\n\
+                      At the signer's host: strongroom-signer airgap sign --data DIRECTORY --in THIS-MEDIUM\n\
                       Leave it there afterwards. The responses come out as QR codes.\n";
 
-/// The subcommands of `strongroom airgap`.
 #[derive(Subcommand)]
-pub enum AirgapCommand {
-    /// Export the log for an air-gapped signer, to removable media or as QR codes.
+pub(crate) enum AirgapCommand {
+    /// Export the log to removable media or as QR codes.
+    #[command(after_help = "Example:\n  strongroom signer airgap export vault-1 --out /media/usb")]
     Export(AirgapExport),
     /// Send an air-gapped signer's responses to the server.
     ///
     /// Scan its QR codes with a handheld scanner, or pipe `zbarcam --raw` into this command.
+    #[command(after_help = "Example:\n  strongroom signer airgap import")]
     Import,
 }
 
-/// The arguments of `strongroom airgap export`.
 #[derive(Args)]
-pub struct AirgapExport {
-    /// The signer's ID.
-    pub signer: SignerId,
+pub(crate) struct AirgapExport {
+    /// The signer's label or ID.
+    signer: IdOrLabel,
     /// The directory to write to, on the removable medium.
     #[arg(long, required_unless_present = "qr")]
-    pub out: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// Show QR codes instead, until Enter is pressed. Limited to 128 KiB.
     #[arg(long, conflicts_with = "out")]
-    pub qr: bool,
+    qr: bool,
     /// Start after this log entry. Default: the last entry that the signer had read at its last
     /// recorded offline session.
     #[arg(long)]
-    pub after: Option<u64>,
+    after: Option<u64>,
 }
 
 impl AirgapCommand {
     /// Runs the subcommand. An import reads QR codes from standard input until it has all parts.
-    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Export(export) => export.run(config, stdout),
+            Self::Export(export) => export.run(session, stdout),
             Self::Import => {
                 let completed_session = serde_json::from_slice(&scan(Content::Ours)?)?;
-                stdout.json(&config.post("/offline-sessions", &completed_session)?)
+                let recorded = session.post("/offline-sessions", completed_session)?;
+                let signer = session.name_of(&SIGNER, recorded.at("signer"));
+                stdout.report(&recorded, format_args!("Recorded the responses of signer {signer}."))
             }
         }
     }
@@ -95,17 +97,18 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 }
 
 impl AirgapExport {
-    fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let Some(directory) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
             let mut data = Vec::new();
-            wait_for(self.write(config, Path::new("QR codes"), &mut data))?;
+            self.write(session, Path::new("QR codes"), &mut data)?;
             return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
         };
         let path = directory.join(MEDIUM_FILE);
         let failed = |source| cant_write(&path, source);
         let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
-        let written = wait_for(self.write(config, &path, &mut out))
+        let written = self
+            .write(session, &path, &mut out)
             .and_then(|entries| out.flush().map(|()| entries).map_err(failed));
         if written.is_err() {
             // A partial file would block the next attempt, which never overwrites.
@@ -115,24 +118,24 @@ impl AirgapExport {
         let file = out.into_inner().map_err(|error| failed(error.into_error()))?;
         file.sync_all().map_err(failed)?;
         std::fs::write(directory.join("README.txt"), README).map_err(failed)?;
-        stdout.json(&json!({ "signer": self.signer, "file": path, "entries": entries }))
+        let text = format!(
+            "Wrote {} for {} to {}.",
+            counted(entries, "entry"),
+            self.signer,
+            path.display()
+        );
+        stdout.report(&json!({ "file": path, "entries": entries }), text)
     }
 
     /// Writes the export to `out`, and returns the number of entries in it. `path` is only for
     /// errors.
-    async fn write(
-        &self,
-        config: &UserConfigFile,
-        path: &Path,
-        out: &mut impl Write,
-    ) -> Result<u64> {
-        let server_client = config.connect()?;
+    fn write(&self, session: &Session, path: &Path, out: &mut impl Write) -> Result<u64> {
+        let signer = session.find(&SIGNER, &self.signer)?;
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
-        let path_and_query =
-            format!("/signers/{}/offline-session?small={}{after}", self.signer, self.qr);
-        let response = server_client.get(&path_and_query).await?;
-        let after = field(&response, "/after")?;
-        let checkpoints: Vec<String> = field(&response, "/checkpoints")?;
+        let path_and_query = format!("/signers/{signer}/offline-session?small={}{after}", self.qr);
+        let response = session.get(&path_and_query)?;
+        let after = response.parse("after")?;
+        let checkpoints: Vec<String> = response.parse("checkpoints")?;
         let due = checkpoints.into_iter().map(|text| {
             let note: Note = text.parse().ok()?;
             let checkpoint: Checkpoint = note.text().parse().ok()?;
@@ -141,22 +144,23 @@ impl AirgapExport {
         let due = due
             .collect::<Option<VecDeque<_>>>()
             .context("the server sent a malformed checkpoint")?;
+        let total = due.back().map(|(size, _)| size.saturating_sub(after));
+        let progress = ProgressMeter::start("Exporting the log", "entries", total);
         let mut medium = Medium { out, due, entries: Vec::new(), bytes: 0, position: after };
         let failed = |error| cant_write(path, error);
         medium.write_due_checkpoints().map_err(failed)?;
         while !medium.due.is_empty() {
             let entries = format!("/log/entries?limit=500&after={}", medium.position);
-            let page = server_client.get(&entries).await?;
-            let items: Vec<Value> = field(&page, "/items")?;
+            let page = session.get(&entries)?;
+            let items: Vec<Value> = page.parse("items")?;
             ensure!(!items.is_empty(), "the server's log ends before its last checkpoint");
             for item in items {
                 if medium.due.is_empty() {
                     break;
                 }
-                let entry = field(&item, "/entry")?;
-                medium
-                    .add(LogEntry { entry, payload: field(&item, "/payload")? })
-                    .map_err(failed)?;
+                progress.advance(1);
+                let entry = item.parse("entry")?;
+                medium.add(LogEntry { entry, payload: item.parse("payload")? }).map_err(failed)?;
             }
         }
         Ok(medium.position.saturating_sub(after))

@@ -1,4 +1,4 @@
-//! `strongroom approve`: shows a proposal's approval message and signs exactly that text.
+//! `strongroom approval approve` and `reject`: shows a proposal's approval message and signs exactly that text.
 //!
 //! The server supplies the message but isn't trusted, so one that names a different proposal, user
 //! or vote is rejected. A bulk approval covers several proposals with a single message.
@@ -6,87 +6,66 @@
 use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
-use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::{Head, ProposalId, UserId, approval_message::Vote, policy::is_hidden};
-use strongroom_terminal::{CliOutput, wait_for};
+use strongroom_terminal::{CliOutput, counted, sanitize};
 
 use crate::{
-    CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile,
-    bulk_approval::left_out_lines,
+    CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile, approval::tally,
+    bulk_approval::left_out_lines, fields::Fields as _,
 };
 
-/// The arguments of `strongroom approve`.
-#[derive(Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
-pub struct Approve {
-    /// The proposal's ID. Pass several to approve up to 100 transfers and book transfers with one
-    /// signature.
-    #[arg(value_name = "PROPOSAL", required_unless_present_any = ["follow", "waiting"])]
+/// A vote that a user is about to sign.
+pub struct Ballot {
+    /// The proposals. Several can only be approved, with one signature. If there are none, the
+    /// server picks the oldest transfers and book transfers that await the user's vote.
     pub proposals: Vec<ProposalId>,
-    /// Show the 100 oldest transfers and book transfers awaiting your vote, and approve them with
-    /// one signature.
-    #[arg(long, conflicts_with_all = ["proposals", "reject", "yes", "follow"])]
-    pub waiting: bool,
-    /// The voter's configuration file.
-    #[command(flatten)]
-    pub config: UserConfigFile,
-    /// Reject instead of approving.
-    #[arg(long)]
-    pub reject: bool,
-    /// Don't ask for confirmation. Only for scripts: read the approval message before you sign.
-    #[arg(long)]
-    pub yes: bool,
-    /// Run as an auto-approver until stopped: approve each withdrawal and book transfer that
-    /// matches an order in your accounting system.
-    #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "reject", "yes"])]
-    pub follow: bool,
-    /// The base URL at which your accounting system serves each order by its external ID. Must be
-    /// https://, or http:// on this host.
-    #[arg(long, requires = "follow")]
-    pub ask: Option<String>,
-    /// A file with the bearer token that your accounting system requires for those requests. Only
-    /// its owner may be able to read it.
-    #[arg(long, requires = "ask", value_name = "FILE")]
-    pub ask_token_file: Option<std::path::PathBuf>,
+    /// Whether to approve or reject.
+    pub vote: Vote,
+    /// Whether to sign without asking for confirmation.
+    pub is_confirmed: bool,
 }
 
-impl Approve {
-    /// Runs [`Self::vote`] to completion on a new runtime.
-    pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        wait_for(self.vote(stdout))
-    }
-
-    /// Shows the approval message, asks for confirmation unless `yes` is set, and signs and sends
-    /// the vote. `--follow` is handled by [`follow`](crate::follow()) instead.
+impl Ballot {
+    /// Shows the approval message, asks for confirmation, and signs and sends the vote.
     ///
     /// A bulk approval fails if the server left out any proposal, even though the rest were
     /// approved.
-    pub async fn vote(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let config = self.config.read()?;
+    pub async fn cast(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let config = config.read()?;
         let server = config.connect()?;
-        let vote = if self.reject { Vote::Reject } else { Vote::Approve };
         if let [proposal] = *self.proposals {
-            let approval_message = CheckedApprovalMessage::read(&server, proposal, vote).await?;
-            self.confirm(&approval_message.text, vote, stdout)?;
-            return stdout
-                .json(&approval_message.send_signed(&server, &config.approval_key()?).await?);
+            let message = CheckedApprovalMessage::read(&server, proposal, self.vote).await?;
+            self.confirm(&message.text, stdout)?;
+            let approval = message.send_signed(&server, &config.approval_key()?).await?;
+            let (state, tally) = (approval.text("state"), tally(&approval));
+            let text = format!("Your vote is recorded. The request is {state}, with {tally}.");
+            return stdout.report(&approval, text);
         }
-        ensure!(!self.reject, "not signed: reject proposals one at a time");
+        ensure!(self.vote == Vote::Approve, "not signed: reject proposals one at a time");
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
         stdout.text(list.left_out())?;
-        self.confirm(list.text(), vote, stdout)?;
+        self.confirm(list.text(), stdout)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;
-        stdout.json(&response)?;
+        let approved = counted(response.items("approved").len(), "request");
+        let reached = response.items("quorums_reached").len();
+        stdout.report(
+            &response,
+            format!("You approved {approved}, and {reached} reached the quorum."),
+        )?;
         // Fail, so that a script can't mistake a partial approval for a complete one.
         let left_out = list.left_out().to_owned() + &left_out_lines(&response);
         ensure!(left_out.is_empty(), "not all proposals are approved\n{left_out}");
         Ok(())
     }
 
-    /// Shows the message, and fails unless the user confirms it or passed `--yes`.
-    fn confirm(&self, text: &str, vote: Vote, stdout: &mut CliOutput<'_>) -> Result<()> {
-        if self.yes { stdout.text(&format!("{text}\n")) } else { stdout.confirm(text, word(vote)) }
+    /// Shows the message, and fails unless the user confirms it.
+    fn confirm(&self, text: &str, stdout: &mut CliOutput<'_>) -> Result<()> {
+        if self.is_confirmed {
+            stdout.text(&format!("{text}\n"))
+        } else {
+            stdout.confirm(text, word(self.vote))
+        }
     }
 }
 
@@ -157,12 +136,12 @@ impl CheckedApprovalMessage {
 
 /// Returns the message of the reason in an API object's `field`, made safe for the terminal.
 pub(crate) fn reason_message(object: &Value, field: &str) -> Option<String> {
-    object.get(field)?.get("message")?.as_str().map(printable)
+    object.get(field)?.get("message")?.as_str().map(sanitize)
 }
 
 /// Builds an error that explains, from the proposal's state, why it has no approval message.
 fn nothing_to_sign(approval: &Value) -> Option<anyhow::Error> {
-    let field = |name: &str| approval.get(name).and_then(Value::as_str).map(printable);
+    let field = |name: &str| approval.get(name).and_then(Value::as_str).map(sanitize);
     let state = field("state")?;
     let expires = field("expires_at")?;
     let failure = reason_message(approval, "failure");
@@ -173,12 +152,6 @@ fn nothing_to_sign(approval: &Value) -> Option<anyhow::Error> {
         format!("the proposal is {state}{reason}, it was open until {expires}: nothing to sign")
     };
     Some(not_signed(reason))
-}
-
-/// Replaces everything but printable ASCII, so that the text can't control the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    let is_printable = |character: &char| (' '..='~').contains(character);
-    text.chars().map(|character| if is_printable(&character) { character } else { '?' }).collect()
 }
 
 /// Checks that `text` opens as `approver`'s approval message for `vote`, and has no invisible

@@ -1,108 +1,173 @@
 //! The top-level command line of `strongroom`, and dispatch to its subcommands.
 
+use std::fmt::Write as _;
+
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand, builder::StyledStr};
 use strongroom_secrets::LogOutput;
-use strongroom_terminal::{CliOutput, explain_refusal, wait_for};
+use strongroom_terminal::{CliOutput, EXIT_CODES, OutputFormat, explain_refusal};
 
 use crate::{
-    AccountCommand, AirgapCommand, Approve, KeyCommand, LightningCommand, PriceCommand,
-    PsbtCommand, ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, enrollment_file,
-    follow, genesis::GenesisCommand, halt::HaltArguments, identity::IdentityCommand,
-    invite::Invite, policy::PolicyCommand, rollback::LogCommand, user::UserCommand,
+    UserConfigFile, account::AccountCommand, approval::ApprovalCommand,
+    approval_key::ApprovalKeyCommand, genesis::GenesisCommand, governance::GovernanceCommand,
+    halt::HaltArguments, key::KeyCommand, lightning::LightningCommand, policy::PolicyCommand,
+    price_feed::PriceFeedArguments, reserves::ReservesCommand, rollback::LogCommand,
+    session::Session, signer::SignerCommand, transaction::TransactionCommand, user::UserCommand,
+    wallet::WalletCommand,
 };
 
-/// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
+/// The headings in the help, each with the first command below it.
+const SECTIONS: [(&str, &str); 4] = [
+    ("Daily operations", "transaction"),
+    ("Governance", "policy"),
+    ("Audit and compliance", "reserves"),
+    ("Other", "price-feed"),
+];
+
+const EXAMPLES: &str = "Examples:
+  strongroom status
+  strongroom transaction list --open
+  strongroom freeze create --client \"Aurora Capital\" --reason \"Account takeover\"
+
+A label or the last 8 characters of an ID work wherever an ID is expected.";
+
+/// Operate a Strongroom server from the command line.
 #[derive(Parser)]
 #[command(name = "strongroom", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(help_template = help_template(), after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub struct CliArguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    config: UserConfigFile,
+    #[command(flatten)]
+    format: OutputFormat,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show a proposal, and sign your vote.
-    Approve(Approve),
-    /// Open client accounts and house accounts.
-    Account(WithUserConfig<AccountCommand>),
-    /// Create and rotate wallets, request withdrawals, and export multisig descriptors.
-    Wallet(WithUserConfig<WalletCommand>),
-    /// Show the liquidity of the institution's Lightning node, and open and close channels.
-    Lightning(WithUserConfig<LightningCommand>),
-    /// Exchange PSBTs of multisig wallets with air-gapped cosigners.
-    Psbt(WithUserConfig<PsbtCommand>),
-    /// Exchange data with air-gapped signers.
-    Airgap(WithUserConfig<AirgapCommand>),
-    /// Set up this computer for approving.
+    /// Create, inspect, speed up and cancel withdrawals.
     #[command(subcommand)]
-    Approver(enrollment_file::ApproverCommand),
-    /// Create an invitation for a user's first sign-in.
+    Transaction(TransactionCommand),
+    /// Review approval requests, and vote on them.
+    #[command(subcommand)]
+    Approval(ApprovalCommand),
+    /// Stop every signer at once, without the server.
     ///
-    /// Prints the invitation's hash, which goes into the governance configuration or a proposal.
-    Invite(Invite),
-    /// Manage approval keys, and refresh or reshare custody keys.
-    Key(WithUserConfig<KeyCommand>),
-    /// Quarantine, release, enroll and retire signers.
-    Signer(WithUserConfig<SignerCommand>),
-    /// Stop every signer at once, without the server. Requires the security officer role.
+    /// Use this instead of a freeze if the server may be compromised. Requires the security
+    /// officer role.
+    #[command(after_help = "Examples:\n  \
+        strongroom halt --reason \"Unknown withdrawals\"\n  \
+        strongroom halt drill")]
     Halt(HaltArguments),
-    /// Suspend and reinstate users and service accounts.
-    User(WithUserConfig<UserCommand>),
-    /// Run a signed price feed.
+    /// Open accounts, and show balances and statements.
     #[command(subcommand)]
-    Price(PriceCommand),
-    /// Check and propose policies.
+    Account(AccountCommand),
+    /// Create, inspect and rotate wallets, and get addresses.
+    #[command(subcommand)]
+    Wallet(WalletCommand),
+    /// Manage the liquidity of the institution's Lightning node.
+    #[command(subcommand)]
+    Lightning(LightningCommand),
+    /// Show, check and propose policies.
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Run proofs of reserves.
+    /// Enroll, change and suspend users.
     #[command(subcommand)]
-    Reserves(ReservesRequest),
+    User(UserCommand),
+    /// Create and show the key with which you sign votes.
+    #[command(subcommand)]
+    ApprovalKey(ApprovalKeyCommand),
+    /// Create, refresh and reshare the keys of wallets.
+    #[command(subcommand)]
+    Key(KeyCommand),
+    /// Enroll, quarantine and retire signers.
+    #[command(subcommand)]
+    Signer(SignerCommand),
+    /// Change quorums, witnesses, builds and the protocol version.
+    #[command(subcommand)]
+    Governance(GovernanceCommand),
     /// Review and sign the log's genesis entry.
     #[command(subcommand)]
     Genesis(GenesisCommand),
     /// Review and sign a rollback of the log.
     #[command(subcommand)]
     Log(LogCommand),
-    /// Propose new log keys for the server, for example after a breach.
+    /// Run proofs of reserves.
     #[command(subcommand)]
-    Identity(IdentityCommand),
+    Reserves(ReservesCommand),
+    /// Run a signed price feed.
+    ///
+    /// Polls JSON price sources, signs the prices with your Ed25519 approval key, and writes them
+    /// to the file that the server reads. The policy contains that key.
+    #[command(after_help = "Example:\n  strongroom price-feed prices.toml")]
+    PriceFeed(PriceFeedArguments),
+    /// Print a completion script for your shell.
+    #[command(after_help = "Example:\n  strongroom completion bash")]
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
 }
 
 impl CliArguments {
-    /// Runs the command. Errors are worded for display to the user.
+    /// Runs the command. Errors are worded for display to the user. Must not be called from async
+    /// code.
     pub fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        if matches!(self.command, Command::Price(_) | Command::Approve(_)) {
-            log_warnings();
-        }
-        self.command.run(stdout).map_err(explain_refusal)
+        stdout.set_format(self.format);
+        self.command.run(&Session::new(self.config), stdout).map_err(explain_refusal)
     }
 }
 
 impl Command {
-    fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    fn run(self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
-            Self::Approve(approve) => approve.run(stdout),
-            Self::Account(account) => account.command.run(&account.config, stdout),
-            Self::Wallet(wallet) => wallet.command.run(&wallet.config, stdout),
-            Self::Lightning(lightning) => lightning.command.run(&lightning.config, stdout),
-            Self::Psbt(psbt) => psbt.command.run(&psbt.config, stdout),
-            Self::Airgap(airgap) => airgap.command.run(&airgap.config, stdout),
-            Self::Approver(enrollment_file::ApproverCommand::New(new)) => new.run(stdout),
-            Self::Invite(invite) => invite.run(stdout),
-            Self::Key(key) => key.command.run(&key.config, stdout),
-            Self::Signer(signer) => signer.command.run(&signer.config, stdout),
-            Self::Halt(halt) => halt.run(stdout),
-            Self::User(user) => user.command.run(&user.config, stdout),
-            Self::Price(PriceCommand::Follow(prices)) => prices.run(),
-            Self::Policy(policy) => policy.run(stdout),
-            Self::Reserves(reserves) => reserves.run(stdout),
-            Self::Genesis(genesis) => genesis.run(stdout),
-            Self::Log(LogCommand::Rollback(rollback)) => rollback.run(stdout),
-            Self::Identity(identity) => identity.run(stdout),
+            Self::Transaction(command) => command.run(session, stdout),
+            Self::Approval(command) => command.run(session, stdout),
+            Self::Halt(command) => command.run(session, stdout),
+            Self::Account(command) => command.run(session, stdout),
+            Self::Wallet(command) => command.run(session, stdout),
+            Self::Lightning(command) => command.run(session, stdout),
+            Self::Policy(command) => command.run(session, stdout),
+            Self::User(command) => command.run(session, stdout),
+            Self::ApprovalKey(command) => command.run(&session.config, stdout),
+            Self::Key(command) => command.run(session, stdout),
+            Self::Signer(command) => command.run(session, stdout),
+            Self::Governance(command) => command.run(session, stdout),
+            Self::Genesis(command) => command.run(&session.config, stdout),
+            Self::Log(LogCommand::Rollback(command)) => command.run(&session.config, stdout),
+            Self::Reserves(command) => command.run(session, stdout),
+            Self::PriceFeed(feed) => feed.run(&session.config),
+            Self::Completion { shell } => {
+                let mut script = Vec::new();
+                clap_complete::generate(
+                    shell,
+                    &mut CliArguments::command(),
+                    "strongroom",
+                    &mut script,
+                );
+                let script = String::from_utf8(script)?;
+                stdout.report(&serde_json::json!({ "script": script }), &script)
+            }
         }
     }
+}
+
+/// Lays out the top-level help. Clap can't group subcommands under headings by itself.
+fn help_template() -> StyledStr {
+    let root = Command::augment_subcommands(clap::Command::new(""));
+    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    for command in root.get_subcommands() {
+        let name = command.get_name();
+        if let Some((heading, _)) = SECTIONS.iter().find(|(_, first)| *first == name) {
+            let _ = writeln!(template, "\n{header}{heading}:{header:#}");
+        }
+        let about = command.get_about().cloned().unwrap_or_default();
+        let _ = writeln!(template, "  {literal}{name:<17}{literal:#}{about}");
+    }
+    let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    template.into()
 }
 
 /// Logs warnings to standard error, for commands that have no `[log]` settings.

@@ -1,4 +1,4 @@
-//! `strongroom approve --follow`: the auto-approver. It approves a withdrawal or book transfer only
+//! `strongroom approval auto`: the auto-approver. It approves a withdrawal or book transfer only
 //! if the log entry that opened the proposal matches an order in the institution's accounting
 //! system.
 //!
@@ -13,12 +13,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter,
+    path::PathBuf,
     pin::pin,
     time::Duration,
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use clap::Args;
 use futures::{
     StreamExt as _,
     future::{AbortHandle, abortable},
@@ -45,7 +47,9 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{Approve, CheckedApprovalMessage, CheckedBulkApproval, OpenApprovalKey, ServerClient};
+use crate::{
+    CheckedApprovalMessage, CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile,
+};
 
 /// The delay between polls for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -64,32 +68,47 @@ const MAX_ORDER_BYTES: usize = 256 * 1024;
 const MAX_WAITING: usize = 100_000;
 const MAX_PARALLEL_ATTEMPTS: usize = 32;
 
-/// Runs the auto-approver until the process ends. It is stateless: after a restart, it learns from
-/// the server which proposals still need its vote.
-///
-/// A proposal that differs from its order is rejected. One whose order can't be fetched is retried
-/// with backoff.
-pub async fn follow(arguments: &Approve) -> Result<()> {
-    outlive_terminal().context("can't ignore SIGHUP")?;
-    let token = arguments.ask_token_file.as_deref().map(read_secret_text).transpose()?;
-    let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default(), token)?;
-    let config = arguments.config.read()?;
-    let server = config.connect()?;
-    let key = config.approval_key()?;
-    let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
-    let (ready, ready_approvals) = mpsc::channel(MAX_BULK_APPROVALS);
-    let auto_approver = AutoApprover {
-        ready,
-        server,
-        key,
-        own_id,
-        accounting,
-        first_attempts: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
-        retries: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
-    };
-    tokio::select! {
-        ended = auto_approver.run() => ended,
-        ended = auto_approver.sign_ready(ready_approvals) => ended,
+/// The arguments of `strongroom approval auto`.
+#[derive(Args)]
+pub struct AutoApproverArguments {
+    /// The base URL at which your accounting system serves each order by its external ID. Must be
+    /// https://, or http:// on this host.
+    #[arg(long, value_name = "URL")]
+    pub orders_url: String,
+    /// A file with the bearer token that your accounting system requires for those requests. Only
+    /// its owner may be able to read it.
+    #[arg(long, value_name = "FILE")]
+    pub orders_token_file: Option<PathBuf>,
+}
+
+impl AutoApproverArguments {
+    /// Runs the auto-approver until the process ends. It is stateless: after a restart, it learns from
+    /// the server which proposals still need its vote.
+    ///
+    /// A proposal that differs from its order is rejected. One whose order can't be fetched is retried
+    /// with backoff.
+    pub async fn run(&self, config: &UserConfigFile) -> Result<()> {
+        outlive_terminal().context("can't ignore SIGHUP")?;
+        let token = self.orders_token_file.as_deref().map(read_secret_text).transpose()?;
+        let accounting = AccountingSystem::at(&self.orders_url, token)?;
+        let config = config.read()?;
+        let server = config.connect()?;
+        let key = config.approval_key()?;
+        let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
+        let (ready, ready_approvals) = mpsc::channel(MAX_BULK_APPROVALS);
+        let auto_approver = AutoApprover {
+            ready,
+            server,
+            key,
+            own_id,
+            accounting,
+            first_attempts: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
+            retries: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
+        };
+        tokio::select! {
+            ended = auto_approver.run() => ended,
+            ended = auto_approver.sign_ready(ready_approvals) => ended,
+        }
     }
 }
 

@@ -4,10 +4,11 @@
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use strongroom_domain::{Head, ProposalId, UserId};
+use strongroom_terminal::sanitize;
 
 use crate::{
     OpenApprovalKey, ServerClient,
-    approve::{check_opening, not_signed, printable, reason_message},
+    approve::{check_opening, not_signed, reason_message},
 };
 
 const PATH: &str = "/approvals/bulk";
@@ -74,7 +75,7 @@ impl CheckedBulkApproval {
 pub(crate) fn left_out_lines(response: &Value) -> String {
     let proposals = response.get("left_out").and_then(Value::as_array).into_iter().flatten();
     let lines = proposals.map(|left_out| {
-        let proposal = printable(left_out.get("proposal").and_then(Value::as_str).unwrap_or(""));
+        let proposal = sanitize(left_out.get("proposal").and_then(Value::as_str).unwrap_or(""));
         let reason = reason_message(left_out, "reason").unwrap_or_default();
         format!("Left out: {proposal}: {reason}\n")
     });

@@ -1,4 +1,4 @@
-//! `strongroom key proof` and `strongroom psbt`: exchanges proofs of possession and PSBTs with the
+//! `strongroom key proof` and `strongroom transaction psbt`: exchanges proofs of possession and PSBTs with the
 //! air-gapped cosigners of multisig keys.
 
 use std::{
@@ -11,49 +11,89 @@ use anyhow::{Result, anyhow};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Subcommand;
 use serde_json::{Value, json};
-use strongroom_domain::{KeyId, TransferId};
 use strongroom_secrets::terminal_size;
-use strongroom_terminal::{CliOutput, cant_read, cant_write, read_json};
+use strongroom_terminal::{CliOutput, Table, cant_read, cant_write, read_json, sanitize};
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
-use crate::{UserConfigFile, airgap::scan};
+use crate::{
+    airgap::scan,
+    fields::Fields as _,
+    key::KeyArgument,
+    lookup::{SIGNER, TRANSACTION},
+    session::Session,
+    transaction::{TransactionArgument, describe},
+};
 
-/// The subcommands of `strongroom key proof`.
 #[derive(Subcommand)]
-pub enum KeyProofCommand {
-    /// Export the message that cosigners sign as proof of possession, and show who has signed it.
+pub(crate) enum KeyProofCommand {
+    /// Export the message that cosigners sign, and show who has.
+    #[command(after_help = "Example:\n  strongroom key proof export 5e91c2a7 --out message")]
     Export {
-        /// The key's ID.
-        key: KeyId,
+        #[command(flatten)]
+        key: KeyArgument,
         /// A new file for the message. Default: print it.
-        file: Option<PathBuf>,
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
     },
     /// Send a cosigner's signature to the server.
+    #[command(after_help = "Example:\n  strongroom key proof import 5e91c2a7 zurich.proof")]
     Import {
-        /// The key's ID.
-        key: KeyId,
-        /// The file written by `strongroom-signer offline prove`.
-        part: PathBuf,
+        #[command(flatten)]
+        key: KeyArgument,
+        /// The file with the output of `strongroom-signer multisig prove`.
+        #[arg(required_unless_present = "signature")]
+        proof: Option<PathBuf>,
+        /// Instead, a hardware wallet's signature of the message (BIP 137), in base64.
+        #[arg(long, requires = "cosigner", conflicts_with = "proof")]
+        signature: Option<String>,
+        /// That cosigner's position in the descriptor, starting at 1.
+        #[arg(long, value_name = "NUMBER", requires = "signature")]
+        cosigner: Option<u16>,
     },
 }
 
 impl KeyProofCommand {
-    /// Runs the subcommand, and prints the server's response.
-    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let (Self::Export { key, .. } | Self::Import { key, .. }) = self;
+        let url_path = format!("/keys/{}/proof", session.find_key(&key.key)?);
         match self {
-            Self::Export { key, file } => {
-                let mut response = config.get(&format!("/keys/{key}/proof"))?;
-                if let Some(path) = file {
-                    let text = text_field(&response, "message")?.to_owned();
-                    move_to_file(&mut response, "message", text.as_bytes(), path)?;
-                }
-                stdout.json(&response)
+            Self::Export { out, .. } => {
+                let mut response = session.get(&url_path)?;
+                let message = text_field(&response, "message")?.to_owned();
+                let Some(path) = out else {
+                    let lines: Vec<_> = message.split('\n').map(sanitize).collect();
+                    return stdout.report(&response, lines.join("\n"));
+                };
+                move_to_file(&mut response, "message", message.as_bytes(), path)?;
+                let cosigners = cosigner_table(session, &response, "proven");
+                stdout.report(&response, format_args!("Wrote {}.\n\n{cosigners}", path.display()))
             }
-            Self::Import { key, part } => {
-                stdout.json(&config.post(&format!("/keys/{key}/proof"), &read_json(part)?)?)
+            Self::Import { proof, signature, cosigner, .. } => {
+                let proof = if let Some(file) = proof {
+                    read_json(file)?
+                } else {
+                    let signature = STANDARD.decode(signature.as_deref().unwrap_or_default());
+                    let signature =
+                        signature.map_err(|_| anyhow!("--signature must be in base64"))?;
+                    json!({ "place": cosigner, "signature": strongroom_domain::Bytes(signature) })
+                };
+                let recorded = session.post(&url_path, proof)?;
+                let place = recorded.text("place");
+                stdout.report(&recorded, format_args!("Recorded the proof of cosigner {place}."))
             }
         }
     }
+}
+
+/// Lists a response's cosigners, and whether the flag `has_signed` is set for each.
+fn cosigner_table(session: &Session, response: &Value, has_signed: &str) -> Table {
+    let mut table = Table::new(&["COSIGNER", "NAME", "SIGNER", "SIGNED"]);
+    for cosigner in response.items("cosigners") {
+        let signer = session.name_of(&SIGNER, cosigner.at("signer"));
+        let verdict = if cosigner.is(has_signed) { "yes" } else { "no" };
+        table.row([cosigner.text("place"), cosigner.text("name"), signer, verdict.to_owned()]);
+    }
+    table
 }
 
 /// Writes `content` to a new file, and replaces the response's field `name` with the file's path.
@@ -70,23 +110,26 @@ fn move_to_file(response: &mut Value, name: &str, content: &[u8], path: &Path) -
 /// which base64 makes a binary PSBT a third larger.
 const MAX_PSBT_BYTES: u64 = 8 * 1024 * 1024;
 
-/// The subcommands of `strongroom psbt`.
 #[derive(Subcommand)]
-pub enum PsbtCommand {
-    /// Export the PSBT of a transfer that is waiting for signatures.
+pub(crate) enum PsbtCommand {
+    /// Export the PSBT of a transaction that awaits signatures.
+    #[command(after_help = "Example:\n  \
+        strongroom transaction psbt export dc78800d --out unsigned.psbt")]
     Export {
-        /// The transfer's ID.
-        transfer: TransferId,
+        #[command(flatten)]
+        transaction: TransactionArgument,
         /// A new file for the PSBT. Default: print it in base64.
-        file: Option<PathBuf>,
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
         /// Show QR codes for a hardware wallet instead, until Enter is pressed.
-        #[arg(long, conflicts_with = "file")]
+        #[arg(long, conflicts_with = "out")]
         qr: bool,
     },
     /// Send a cosigner's signatures to the server.
+    #[command(after_help = "Example:\n  strongroom transaction psbt import dc78800d signed.psbt")]
     Import {
-        /// The transfer's ID.
-        transfer: TransferId,
+        #[command(flatten)]
+        transaction: TransactionArgument,
         /// The signed PSBT, in binary or base64. Default: read a hardware wallet's QR codes from
         /// standard input, as written by `zbarcam --raw` or a handheld scanner.
         file: Option<PathBuf>,
@@ -94,35 +137,39 @@ pub enum PsbtCommand {
 }
 
 impl PsbtCommand {
-    /// Runs the subcommand, and prints the server's response or shows QR codes.
-    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (Self::Export { transfer, .. } | Self::Import { transfer, .. }) = self;
-        let url_path = format!("/transactions/{transfer}/psbt");
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let (Self::Export { transaction, .. } | Self::Import { transaction, .. }) = self;
+        let id = session.find(&TRANSACTION, &transaction.transaction)?;
+        let url_path = format!("/transactions/{id}/psbt");
         match self {
             Self::Export { qr: true, .. } => {
                 check_size(Content::Psbt, terminal_size())?;
-                let psbt = decode_psbt(&config.get(&url_path)?)?;
+                let psbt = decode_psbt(&session.get(&url_path)?)?;
                 Ok(show((Content::Psbt, &psbt), &mut io::stdout(), until_enter())?)
             }
-            Self::Export { file, .. } => {
-                let mut response = config.get(&url_path)?;
-                if let Some(path) = file {
-                    let psbt = decode_psbt(&response)?;
-                    move_to_file(&mut response, "psbt", &psbt, path)?;
-                }
-                stdout.json(&response)
+            Self::Export { out, .. } => {
+                let mut response = session.get(&url_path)?;
+                let psbt = decode_psbt(&response)?;
+                let Some(path) = out else {
+                    return stdout.report(&response, STANDARD.encode(psbt));
+                };
+                move_to_file(&mut response, "psbt", &psbt, path)?;
+                let cosigners = cosigner_table(session, &response, "signed");
+                let (path, threshold) = (path.display(), response.text("threshold"));
+                stdout.report(
+                    &response,
+                    format!("Wrote {path}. It needs {threshold} signatures.\n\n{cosigners}"),
+                )
             }
             Self::Import { file, .. } => {
                 let psbt = match file {
                     Some(path) => read(path)?,
                     None => STANDARD.encode(scan(Content::Psbt)?),
                 };
-                stdout.json(
-                    &config.post(
-                        &format!("/transactions/{transfer}/sign"),
-                        &json!({ "psbt": psbt }),
-                    )?,
-                )
+                let signed =
+                    session.post(&format!("/transactions/{id}/sign"), json!({ "psbt": psbt }))?;
+                stdout
+                    .report(&signed, format_args!("Added the signatures to {}.", describe(&signed)))
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Enrollment files: the public keys that signers and approvers give to the operator who writes the
 //! governance configuration.
 //!
-//! `strongroom approver new` creates an approver's enrollment file, along with the secrets and
+//! `strongroom user init` creates an approver's enrollment file, along with the secrets and
 //! configuration that they need on their own computer.
 
 use std::{
@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use clap::{Args, Subcommand};
+use clap::Args;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{
     Invitation, SecretId, ServiceKind, TokenText,
@@ -49,16 +49,8 @@ pub(crate) fn approver_fingerprint(
     enrollment_fingerprint(id.0, &parts)
 }
 
-#[derive(Subcommand)]
-pub(crate) enum ApproverCommand {
-    /// Create your approval key, API token, invitation and configuration.
-    ///
-    /// Also writes NAME.enrollment, which the operator adds to the governance configuration.
-    New(ApproverNew),
-}
-
 #[derive(Args)]
-pub(crate) struct ApproverNew {
+pub(crate) struct UserInit {
     /// Your name: 1 to 40 characters from a-z, 0-9, - and _.
     #[arg(value_parser = parse_label)]
     name: Label,
@@ -69,17 +61,15 @@ pub(crate) struct ApproverNew {
     /// be 0600. Default: a random passphrase, stored next to the key.
     #[arg(long)]
     passphrase_file: Option<PathBuf>,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
-impl ApproverNew {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+impl UserInit {
+    pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
             bail!("`{name}` is not a valid name: use 1 to 40 characters from a-z, 0-9, - and _");
         }
-        let config = path::absolute(self.config.path()?)?;
+        let config = path::absolute(config.path()?)?;
         let directory = config.with_file_name(format!("strongroom-{name}"));
         let enrollment_path = PathBuf::from(format!("{name}.enrollment"));
         // Never overwrite: a governance configuration may already contain the existing key.
@@ -105,15 +95,19 @@ impl ApproverNew {
             Some(enrollment_file.invitation_sha256),
         );
         if self.passphrase_file.is_none() {
-            stdout.text(
+            stdout.hint(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
                  directory can approve as you. For real funds, move it to a removable medium, and change \
-                 `passphrase_file` in your settings.\n",
-            )?;
+                 `passphrase_file` in your configuration.",
+            );
         }
-        stdout.text(&format!(
+        let result = serde_json::json!({
+            "user": enrollment_file.id, "enrollment_file": enrollment_path, "fingerprint": fingerprint,
+            "config": config, "secrets": directory,
+        });
+        stdout.report(&result, format_args!(
             "Wrote {enrollment_path}. Give it to the server's operator. Its fingerprint is {fingerprint}\n\
-             Your settings are in {config}, and your secrets in {directory}.\n\
+             Your configuration is in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET. To approve on a mirror, do the same at its address with \
              `mirror-invitation`.\n",

@@ -29,12 +29,14 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Print the message that each approver signs, and the fingerprints of all enrollment files.
+    /// Print the genesis message and all fingerprints.
+    #[command(after_help = "Example:\n  strongroom genesis show draft.json")]
     Show {
         /// The draft file.
         draft: PathBuf,
     },
     /// Show a draft, and sign it as one of its approvers.
+    #[command(after_help = "Example:\n  strongroom genesis sign draft.json")]
     Sign(Sign),
 }
 
@@ -49,8 +51,6 @@ pub(crate) struct Sign {
     /// sign.
     #[arg(long)]
     yes: bool,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
 /// The contents of `draft.json`: a proposed genesis entry.
@@ -59,7 +59,7 @@ pub(crate) struct Sign {
 pub struct DraftFile {
     /// The governance configuration that the approvers sign.
     pub governance: GovernanceConfig,
-    /// The names from the users' enrollment files. They are neither signed nor written to the log.
+    /// The users' names. They are neither signed nor written to the log.
     pub names: BTreeMap<UserId, Label>,
 }
 
@@ -84,15 +84,21 @@ struct SignedTokenHash {
 }
 
 impl GenesisCommand {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Show { draft } => stdout.text(&read_json::<DraftFile>(draft)?.text()),
-            Self::Sign(sign) => sign.run(stdout),
+            Self::Show { draft } => read_json::<DraftFile>(draft)?.show(stdout),
+            Self::Sign(sign) => sign.run(config, stdout),
         }
     }
 }
 
 impl DraftFile {
+    /// Prints [`Self::text`] as a command's result.
+    pub fn show(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let text = self.text();
+        stdout.report(&serde_json::json!({ "message": text }), &text)
+    }
+
     /// Returns the genesis message, followed by the fingerprint of every party that has keys in it.
     pub fn text(&self) -> String {
         let mut text = approval_message::genesis(&self.governance);
@@ -115,9 +121,9 @@ impl DraftFile {
 }
 
 impl Sign {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
-        let config = self.config.read()?;
+        let config = config.read()?;
         let user = config.user_id()?;
         let approval_key = config.approval_key()?;
         let key = approval_key.public().public().clone();
@@ -133,7 +139,7 @@ impl Sign {
         }
         let signature = approval_key.sign(&approval_message::genesis(&draft.governance))?;
         // An approver without an enrollment file has no token yet, and gets one from
-        // `strongroom-server token issue`.
+        // `strongroom-server api-token create`.
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
             token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
@@ -144,7 +150,8 @@ impl Sign {
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        stdout.text(&format!("\nWrote {}. Give it to the server's operator.\n", out.display()))
+        let text = format!("\nWrote {}. Give it to the server's operator.", out.display());
+        stdout.report(&serde_json::json!({ "signature_file": out }), text)
     }
 }
 

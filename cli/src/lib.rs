@@ -21,28 +21,31 @@
 //!
 //! # Where to start
 //!
-//! - [`CliArguments`]: all commands.
-//! - [`follow()`]: the auto-approver.
-//! - [`ServerClient`]: sends requests.
-//! - [`Approve`]: shows an approval message, and signs exactly that text.
+//! - [`CliArguments`]: all commands. Each noun has a module, and `freeze.rs` is a short one to copy.
+//! - `session.rs` and `lookup.rs`: send requests, and translate between names and IDs.
+//! - [`Ballot`]: shows an approval message, and signs exactly that text.
+//! - [`AutoApproverArguments`]: runs the auto-approver.
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
-//! - [`SignerCommand`]: a short command to copy for a new one. Register it in `arguments.rs`.
 
 mod account;
 mod airgap;
+mod approval;
+mod approval_key;
 mod approve;
 mod arguments;
 mod auto_approver;
 mod bulk_approval;
+mod ceremony;
 mod connection;
 mod cosigners;
 pub mod enrollment_file;
 mod fields;
+mod frozen_balance;
 pub mod genesis;
+mod governance;
 mod halt;
 pub mod hsm_key;
-mod identity;
-mod invite;
+mod invitation;
 mod key;
 mod lightning;
 mod lookup;
@@ -54,28 +57,21 @@ mod quantity;
 pub mod reasons;
 mod reserves;
 mod rollback;
+mod rotation;
 mod session;
 mod signer;
+mod suspension;
+mod transaction;
 mod user;
 mod user_config;
 mod wallet;
+mod withdrawal;
 
-pub use account::{AccountCommand, AccountKindOption};
-pub use airgap::{AirgapCommand, AirgapExport};
-pub use approve::{Approve, CheckedApprovalMessage};
+pub use approval_key::OpenApprovalKey;
+pub use approve::{Ballot, CheckedApprovalMessage};
 pub use arguments::{CliArguments, log_warnings};
-pub use auto_approver::follow;
+pub use auto_approver::AutoApproverArguments;
 pub use bulk_approval::CheckedBulkApproval;
 pub use connection::ServerClient;
-pub use cosigners::{KeyProofCommand, PsbtCommand};
 pub use halt::{HaltConfig, HaltTarget};
-pub use key::{KeyCommand, OpenApprovalKey};
-pub use lightning::LightningCommand;
-pub use new_wallet::{WalletNew, WalletPay};
-pub use price_feed::{PriceCommand, PriceFollow};
-pub use reserves::ReservesRequest;
-pub use signer::SignerCommand;
-pub use user_config::{
-    ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
-};
-pub use wallet::{RotateAll, WalletCommand, WalletRotate};
+pub use user_config::{ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile};

@@ -1,87 +1,129 @@
 //! `strongroom lightning`: the liquidity and channels of the institution's own Lightning node.
 
 use anyhow::Result;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_domain::{AccountId, Amount, WalletId};
-use strongroom_terminal::CliOutput;
+use strongroom_domain::{Amount, IdOrLabel, Network};
+use strongroom_terminal::{CliOutput, Table};
 
-use crate::UserConfigFile;
+use crate::{
+    fields::Fields as _,
+    lookup::{ACCOUNT, WALLET},
+    quantity::Quantity,
+    session::Session,
+    wallet::WalletArgument,
+    withdrawal::request_transaction,
+};
 
-/// The subcommands of `strongroom lightning`. Amounts are in satoshis.
 #[derive(Subcommand)]
-pub enum LightningCommand {
-    /// Show the node's balances, and how much it can currently send and receive.
-    Status {
-        /// The Lightning wallet's ID.
-        wallet: WalletId,
-    },
+pub(crate) enum LightningCommand {
+    /// Show how much the node can currently send and receive.
+    #[command(after_help = "Example:\n  strongroom lightning status Lightning")]
+    Status(WalletArgument),
     /// Open a channel to a node that the policy lists.
+    #[command(after_help = "Example:\n  \
+        strongroom lightning open Lightning PEER_KEY \"0.05 BTC\" --max-fee \"0.0002 BTC\"")]
     Open {
-        /// The Lightning wallet's ID.
-        wallet: WalletId,
+        #[command(flatten)]
+        node: OnChainAction,
         /// The peer's public key.
         peer: String,
-        /// The amount that our node puts into the channel, in satoshis.
-        amount: Amount,
-        /// The maximum on-chain fee, in satoshis.
-        #[arg(long)]
-        max_fee: Amount,
+        /// The amount that our node puts into the channel.
+        amount: Quantity,
     },
-    /// Close a channel cooperatively. Our balance returns to the node's on-chain funds.
+    /// Close a channel cooperatively.
+    ///
+    /// Our balance returns to the node's on-chain funds.
+    #[command(after_help = "Example:\n  \
+        strongroom lightning close Lightning TXID:0 --max-fee \"0.0002 BTC\"")]
     Close {
-        /// The Lightning wallet's ID.
-        wallet: WalletId,
-        /// The channel's funding outpoint: `<txid>:<output>`.
+        #[command(flatten)]
+        node: OnChainAction,
+        /// The channel's funding outpoint, as TXID:OUTPUT.
         channel: String,
-        /// The maximum on-chain fee, in satoshis.
-        #[arg(long)]
-        max_fee: Amount,
     },
-    /// Request a transfer of the node's funds back to a Bitcoin wallet.
+    /// Request a transfer of the node's funds to a Bitcoin wallet.
+    #[command(after_help = "Example:\n  \
+        strongroom lightning return Lightning \"0.05 BTC\" --to ADDRESS --account Liquidity \
+        --max-fee \"0.0002 BTC\" --external-id return-7")]
     Return {
-        /// The Lightning wallet's ID.
-        wallet: WalletId,
+        #[command(flatten)]
+        node: OnChainAction,
+        /// The amount to return.
+        amount: Quantity,
         /// The institution's account that owns the node's funds.
         #[arg(long)]
-        account: AccountId,
+        account: IdOrLabel,
         /// That account's address in the Bitcoin wallet.
+        #[arg(long, value_name = "ADDRESS")]
         to: String,
-        /// The amount to return, in satoshis.
-        amount: Amount,
-        /// The maximum on-chain fee, in satoshis.
-        #[arg(long)]
-        max_fee: Amount,
+        /// Your own unique name for this transfer, so that it can never be paid twice.
+        #[arg(long, value_name = "ID")]
+        external_id: String,
     },
 }
 
+#[derive(Args)]
+pub(crate) struct OnChainAction {
+    /// The Lightning wallet's label or ID.
+    wallet: IdOrLabel,
+    /// The maximum on-chain fee.
+    #[arg(long, value_name = "AMOUNT")]
+    max_fee: Quantity,
+}
+
 impl LightningCommand {
-    /// Sends the request, and prints the server's response.
-    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let wallet = match self {
+            Self::Status(named) => &named.wallet,
+            Self::Open { node, .. } | Self::Close { node, .. } | Self::Return { node, .. } => {
+                &node.wallet
+            }
+        };
+        let (id, wallet) = session.fetch(&WALLET, wallet)?;
+        let network: Network = wallet.parse("network")?;
         // The server opens a channel if the amount is nonzero, and closes one otherwise.
-        let change_channel = |wallet: &WalletId, with: &str, amount: Amount, max_fee: &Amount| {
-            let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
-            config.post(&format!("/wallets/{wallet}/channels"), &request)
-        };
-        let response = match self {
-            Self::Status { wallet } => config.get(&format!("/wallets/{wallet}/node"))?,
-            Self::Open { wallet, peer, amount, max_fee } => {
-                change_channel(wallet, peer, *amount, max_fee)?
+        let mut change_channel =
+            |node: &OnChainAction, with: &str, amount: Amount, action: &str| {
+                let max_fee = node.max_fee.in_native_asset(network)?;
+                let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
+                let moved = session.post(&format!("/wallets/{id}/channels"), request)?;
+                let transaction = moved.short_id("transaction");
+                stdout.report(
+                    &moved,
+                    format_args!("Transaction {transaction} will {action} the channel."),
+                )
+            };
+        match self {
+            Self::Open { node, peer, amount } => {
+                let amount = amount.in_native_asset(network)?;
+                anyhow::ensure!(amount != Amount::ZERO, "a channel's amount must not be zero");
+                change_channel(node, peer, amount, "open")
             }
-            Self::Close { wallet, channel, max_fee } => {
-                change_channel(wallet, channel, Amount::ZERO, max_fee)?
+            Self::Close { node, channel } => change_channel(node, channel, Amount::ZERO, "close"),
+            Self::Status(_) => {
+                let node = session.get(&format!("/wallets/{id}/node"))?;
+                let amount = |path| node.native_amount(path, network);
+                let fields = Table::fields([
+                    ("Node", node.text("node")),
+                    ("Can send", amount("can_send")),
+                    ("Can receive", amount("can_receive")),
+                    ("In channels", amount("in_channels")),
+                    ("In closing channels", amount("in_limbo")),
+                    ("Total", amount("total")),
+                    ("Funding address", node.text("funding")),
+                ]);
+                stdout.report(&node, fields)
             }
-            Self::Return { wallet, account, to, amount, max_fee } => {
-                let account_details = config.get(&format!("/accounts/{account}"))?;
-                let asset = account_details.get("asset");
+            Self::Return { node, amount, account, to, external_id } => {
+                let (account_id, account) = session.fetch(&ACCOUNT, account)?;
                 let request = json!({
-                    "external_id": format!("cli-{}", uuid::Uuid::now_v7()),
-                    "account_id": account, "wallet_id": wallet, "asset": asset,
-                    "amount": amount, "destination": to, "max_fee": max_fee,
+                    "external_id": external_id, "account_id": account_id, "wallet_id": id,
+                    "asset": account.at("asset"), "amount": amount.in_native_asset(network)?,
+                    "destination": to, "max_fee": node.max_fee.in_native_asset(network)?,
                 });
-                config.post("/transactions", &request)?
+                request_transaction(session, request, to, stdout)
             }
-        };
-        stdout.json(&response)
+        }
     }
 }

@@ -1,42 +1,83 @@
-//! `strongroom policy`: lints, tests and proposes policies. The policy commands that need the log
-//! are in `strongroom-server`.
+//! `strongroom policy`: shows, lints, tests and proposes policies. A backtest needs the log, so it is
+//! in `strongroom-server`.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fmt::Write as _,
+    path::{Path, PathBuf},
+};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_domain::{
     policy::{Groups, Label, Policy, lint, lint_observers},
     reason::ReasonRenderer,
 };
-use strongroom_terminal::{CliOutput, read_text, wait_for};
+use strongroom_terminal::{CliOutput, counted, read_text};
 
 use crate::{
-    UserConfigFile,
+    fields::Fields as _,
     policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
+    session::Session,
 };
 
 #[derive(Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Find rules that never apply, contradictions and gaps in a policy.
+    /// Print the policy in force, as a file that you can edit.
+    #[command(after_help = "Example:\n  strongroom policy show")]
+    Show,
+    /// Find dead rules, contradictions and gaps in a policy.
+    #[command(after_help = "Examples:\n  \
+        strongroom policy lint policy.toml\n  \
+        strongroom policy lint policy.toml --group treasury=3")]
     Lint(Lint),
     /// Test a policy against its examples.
+    ///
+    /// To test it against past withdrawals, run `strongroom-server policy backtest` on the server.
+    #[command(after_help = "Example:\n  strongroom policy test policy.toml")]
     Test(Test),
-    /// Print well-known tokens and contracts in policy file syntax, each with the source of its
-    /// address.
+    /// Print well-known tokens and contracts for a policy file.
+    #[command(after_help = "Example:\n  strongroom policy tokens")]
     Tokens,
     /// Propose a new policy to the quorum.
-    Propose(Propose),
+    #[command(after_help = "Example:\n  strongroom policy propose policy.toml")]
+    Propose(PolicyArgument),
+    /// Put a stricter policy in force at once.
+    ///
+    /// It must forbid everything that the current one forbids. Requires the security officer role.
+    #[command(after_help = "Example:\n  strongroom policy tighten policy.toml")]
+    Tighten(PolicyArgument),
 }
 
 impl PolicyCommand {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Lint(lint) => lint.run(stdout),
+            Self::Show => {
+                let policy: Policy = session.get("/policy")?.parse("policy")?;
+                let file = policy_file::write(&policy)?;
+                let lines: Vec<_> = file.split('\n').map(strongroom_terminal::sanitize).collect();
+                let text =
+                    format!("# Version {} of the policy.\n{}", policy.version, lines.join("\n"));
+                stdout.report(&policy, text)
+            }
+            Self::Lint(lint) => lint.run(session, stdout),
             Self::Test(test) => test.run(stdout),
-            Self::Tokens => stdout.text(WELL_KNOWN),
-            Self::Propose(propose) => propose.run(stdout),
+            Self::Tokens => {
+                stdout.report(&toml::from_str::<serde_json::Value>(WELL_KNOWN)?, WELL_KNOWN)
+            }
+            Self::Propose(file) => {
+                let policy = file.read_as_next_version(session)?;
+                let action = format!("put version {} of the policy in force", policy.version);
+                session.propose(&json!({ "policy_change": policy }), &action, stdout)
+            }
+            Self::Tighten(file) => {
+                let policy = file.read_as_next_version(session)?;
+                let tightened = session.post("/policy/tighten", json!({ "policy": policy }))?;
+                stdout.report(
+                    &tightened,
+                    format_args!("Version {} of the policy is in force.", policy.version),
+                )
+            }
         }
     }
 }
@@ -51,9 +92,9 @@ pub fn read_policy(path: &Path, version: u32) -> Result<Policy> {
 pub(crate) struct Lint {
     /// The policy file.
     policy: PathBuf,
-    /// A group and its number of users, such as `treasury=3`. Can be repeated.
-    /// `strongroom-server policy lint` reads the groups from the log instead.
-    #[arg(long = "group", value_name = "NAME=USERS", required = true, value_parser = parse_group)]
+    /// A group and its number of users, such as `treasury=3`, to lint without a server. Can be
+    /// repeated. Default: the groups and observers that the server reports.
+    #[arg(long = "group", value_name = "NAME=USERS", value_parser = parse_group)]
     groups: Vec<(Label, u8)>,
 }
 
@@ -63,38 +104,49 @@ fn parse_group(text: &str) -> Result<(Label, u8)> {
 }
 
 impl Lint {
-    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let groups = invent_groups(self.groups.clone());
-        print_findings(&read_policy(&self.policy, 1)?, &groups, None, stdout)
+    /// Prints the linter's findings, and fails if there are any.
+    fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let policy = read_policy(&self.policy, 1)?;
+        let (groups, observers) = if self.groups.is_empty() {
+            let (groups, observers) =
+                enrolled(session).context("can't get the groups, so pass --group")?;
+            (groups, Some(observers))
+        } else {
+            (invent_groups(self.groups.clone()), None)
+        };
+        let mut findings = lint(&policy, &groups);
+        findings.extend(lint_observers(&policy, observers));
+        findings.extend(imitations(&policy)?);
+        let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
+        let mut text = if findings.is_empty() { "no findings".to_owned() } else { String::new() };
+        let mut results = Vec::new();
+        for finding in &findings {
+            let (rule, message) = (finding.rule.to_string(), renderer.message(&finding.reason));
+            let result = json!({ "rule": rule, "kind": finding.kind, "message": message });
+            writeln!(text, "{rule}: {}: {message}", result.text("kind"))?;
+            results.push(result);
+        }
+        stdout.report(&results, text)?;
+        let count = counted(findings.len(), "finding");
+        ensure!(findings.is_empty(), "{count} to review before you propose this policy");
+        Ok(())
     }
 }
 
-/// Prints the linter's findings, and fails if there are any. `observers` is the number of enrolled
-/// observers, if known.
-pub fn print_findings(
-    policy: &Policy,
-    groups: &Groups,
-    observers: Option<usize>,
-    stdout: &mut CliOutput<'_>,
-) -> Result<()> {
-    let mut findings = lint(policy, groups);
-    findings.extend(lint_observers(policy, observers));
-    findings.extend(imitations(policy)?);
-    if findings.is_empty() {
-        return stdout.text("no findings\n");
+/// Returns the approver groups and the number of observers.
+fn enrolled(session: &Session) -> Result<(Groups, usize)> {
+    let listed = session.get("/users")?;
+    let mut groups = Groups::new();
+    for user in listed.items("users") {
+        for group in user.parse::<Vec<Label>>("groups")? {
+            groups.entry(group).or_default().insert(user.parse("user")?);
+        }
     }
-    let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
-    for finding in &findings {
-        let kind = serde_json::to_value(finding.kind)?;
-        let kind = kind.as_str().unwrap_or_default().to_owned();
-        stdout.text(&format!(
-            "{}: {kind}: {}\n",
-            finding.rule,
-            renderer.message(&finding.reason)
-        ))?;
-    }
-    let noun = if findings.len() == 1 { "finding" } else { "findings" };
-    bail!("{} {noun} to review before you propose this policy", findings.len())
+    let accounts = listed.items("service_accounts").iter();
+    Ok((
+        groups,
+        accounts.filter(|account| account.items("roles").contains(&json!("observer"))).count(),
+    ))
 }
 
 #[derive(Args)]
@@ -115,49 +167,44 @@ impl Test {
         let default_file = || self.policy.with_extension("examples.toml");
         let examples = self.examples.clone().unwrap_or_else(default_file);
         let results = Examples::read(&read_text(&examples)?)?.run(&policy)?;
-        let mut wrong = 0_usize;
+        let mut text = String::new();
         for example in &results {
             let word = if example.differs.is_empty() { "ok  " } else { "FAIL" };
-            stdout.text(&format!("{word} {}\n", example.name))?;
+            writeln!(text, "{word} {}", example.name)?;
             for differs in &example.differs {
-                stdout.text(&format!("       {differs}\n"))?;
+                writeln!(text, "       {differs}")?;
             }
             if self.verdicts || !example.differs.is_empty() {
                 for verdict in &example.verdicts {
-                    stdout.text(&format!("       - {verdict}\n"))?;
+                    writeln!(text, "       - {verdict}")?;
                 }
             }
-            wrong = wrong.saturating_add(usize::from(!example.differs.is_empty()));
         }
-        if wrong > 0 {
-            let total = results.len();
-            bail!("{wrong} of {total} examples failed: the policy didn't decide as expected");
+        let wrong = results.iter().filter(|example| !example.differs.is_empty()).count();
+        let total = counted(results.len(), "example");
+        if wrong == 0 {
+            writeln!(text, "{total}, all met")?;
         }
-        stdout.text(&format!("{} examples, all met\n", results.len()))
+        let results = results.iter().map(|example| {
+            json!({ "name": example.name, "differences": example.differs, "verdicts": example.verdicts })
+        });
+        stdout.report(&results.collect::<Vec<_>>(), text)?;
+        ensure!(wrong == 0, "{wrong} of {total} failed: the policy didn't decide as expected");
+        Ok(())
     }
 }
 
 #[derive(Args)]
-pub(crate) struct Propose {
+pub(crate) struct PolicyArgument {
     /// The policy file.
     policy: PathBuf,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
-impl Propose {
-    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+impl PolicyArgument {
+    fn read_as_next_version(&self, session: &Session) -> Result<Policy> {
         // Catch mistakes in the file before contacting the server.
         read_policy(&self.policy, 1)?;
-        let server_client = self.config.connect()?;
-        let response = wait_for(async {
-            let in_force = server_client.get("/policy").await?;
-            let version = in_force.get("version").and_then(Value::as_u64).unwrap_or_default();
-            let next = u32::try_from(version.saturating_add(1)).unwrap_or(u32::MAX);
-            let proposed = read_policy(&self.policy, next)?;
-            let request = json!({ "subject": { "policy_change": proposed } });
-            server_client.post("/approvals", &request).await
-        });
-        stdout.json(&response?)
+        let in_force: u32 = session.get("/policy")?.parse("version")?;
+        read_policy(&self.policy, in_force.saturating_add(1))
     }
 }

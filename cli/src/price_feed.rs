@@ -1,4 +1,4 @@
-//! `strongroom price follow`: polls JSON price sources, signs the prices, and writes them to the
+//! `strongroom price-feed`: polls JSON price sources, signs the prices, and writes them to the
 //! file that the server reads.
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use clap::{Args, Subcommand};
+use clap::Args;
 use futures::future::join_all;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
@@ -25,7 +25,7 @@ use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
 use strongroom_terminal::{cant_read, cant_write, read_file, wait_for};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::{ExtraUserConfigFile, OpenApprovalKey};
+use crate::{OpenApprovalKey, UserConfigFile, log_warnings};
 
 #[cfg(test)]
 mod tests;
@@ -37,23 +37,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The server rejects prices dated further ahead of its clock than this.
 const MAX_AHEAD_S: u64 = 60;
 
-/// The subcommands of `strongroom price`.
-#[derive(Subcommand)]
-pub enum PriceCommand {
-    /// Poll JSON price sources, sign the prices, and write them to the file that the server reads.
-    Follow(PriceFollow),
-}
-
-/// The arguments of `strongroom price follow`.
 #[derive(Args)]
-pub struct PriceFollow {
-    /// The price feed's configuration file (TOML). See docs/policy/prices.md.
-    #[arg(long, default_value = "prices.toml")]
-    pub config: PathBuf,
-    /// The user configuration that names the price source's Ed25519 key. The policy contains its
-    /// public key.
-    #[command(flatten)]
-    pub user_config: ExtraUserConfigFile,
+pub(crate) struct PriceFeedArguments {
+    /// The price feed's TOML file, which lists its sources. See docs/policy/prices.md.
+    sources: PathBuf,
 }
 
 /// The price feed's configuration file, `prices.toml`. Relative paths are resolved against its
@@ -107,12 +94,13 @@ struct AssetSource {
     config: AssetConfig,
 }
 
-impl PriceFollow {
+impl PriceFeedArguments {
     /// Runs the feed forever. Returns only if startup fails: later errors are logged, and the next
     /// round retries.
-    pub fn run(&self) -> Result<()> {
-        let mut feed = PriceFeed::open(&self.config)?;
-        let key = self.user_config.read()?.approval_key()?;
+    pub(crate) fn run(&self, config: &UserConfigFile) -> Result<()> {
+        log_warnings();
+        let mut feed = PriceFeed::open(&self.sources)?;
+        let key = config.read()?.approval_key()?;
         outlive_terminal().context("can't ignore SIGHUP")?;
         wait_for(async {
             let mut rounds = interval(feed.period);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use serde_json::json;
 use strongroom_domain::{
     approval_message,
     governance::{Rollback, RollbackSignature},
@@ -17,8 +18,9 @@ use crate::UserConfigFile;
 
 #[derive(Subcommand)]
 pub(crate) enum LogCommand {
-    /// Approve continuing the log from an earlier entry, when all copies of the later entries are
-    /// lost.
+    /// Approve continuing the log from an earlier entry.
+    ///
+    /// This is only for when all copies of the later entries are lost.
     #[command(subcommand)]
     Rollback(RollbackCommand),
 }
@@ -26,42 +28,43 @@ pub(crate) enum LogCommand {
 #[derive(Subcommand)]
 pub(crate) enum RollbackCommand {
     /// Print the message that you would sign.
+    #[command(after_help = "Example:\n  strongroom log rollback show draft.json")]
     Show {
         /// The draft file.
         draft: PathBuf,
-        #[command(flatten)]
-        config: UserConfigFile,
     },
     /// Sign a draft.
+    #[command(after_help = "Example:\n  \
+        strongroom log rollback sign draft.json --out anna.signature")]
     Sign(Sign),
 }
 
 #[derive(Args)]
 pub(crate) struct Sign {
     /// The draft file.
-    #[arg(long)]
     draft: PathBuf,
-    #[command(flatten)]
-    config: UserConfigFile,
     /// Where to write the signature.
     #[arg(long)]
     out: PathBuf,
 }
 
 impl RollbackCommand {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Show { draft, config } => stdout
-                .text(&approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?)),
-            Self::Sign(sign) => sign.run(stdout),
+            Self::Show { draft } => {
+                let message =
+                    approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?);
+                stdout.report(&json!({ "message": message }), &message)
+            }
+            Self::Sign(sign) => sign.run(config, stdout),
         }
     }
 }
 
 impl Sign {
-    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let rollback: Rollback = read_json(&self.draft)?;
-        let config = self.config.read()?;
+        let config = config.read()?;
         let user = config.user_id()?;
         let key = config.approval_key()?;
         let signed = RollbackSignature {
@@ -70,6 +73,8 @@ impl Sign {
             signature: key.sign(&approval_message::rollback(&rollback, user))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        stdout.text(&approval_message::rollback(&rollback, user))
+        stdout.text(&approval_message::rollback(&rollback, user))?;
+        let text = format!("\nWrote {}. Give it to the server's operator.", self.out.display());
+        stdout.report(&json!({ "signature_file": self.out }), text)
     }
 }

@@ -1,61 +1,142 @@
-//! `strongroom signer`: quarantines signers, and proposes to release, enroll or retire them.
+//! `strongroom signer`: lists and quarantines signers, and proposes to release, enroll or retire them.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use strongroom_domain::SignerId;
-use strongroom_terminal::{CliOutput, cant_read, read_json};
+use strongroom_domain::{IdOrLabel, policy::Label};
+use strongroom_terminal::{CliOutput, cant_read, parse_label, read_json};
 
-use crate::UserConfigFile;
+use crate::{
+    airgap::AirgapCommand,
+    fields::{Fields as _, unless_empty},
+    lookup::SIGNER,
+    session::{Session, report_list},
+};
 
-/// The subcommands of `strongroom signer`.
 #[derive(Subcommand)]
-pub enum SignerCommand {
-    /// Quarantine a signer, so that no other signer works with it. A security officer can do this
-    /// without a quorum.
+pub(crate) enum SignerCommand {
+    /// List signers, and whether the server reaches them.
+    #[command(after_help = "Example:\n  strongroom signer list")]
+    List,
+    /// Propose to enroll a new signer.
+    #[command(after_help = "Example:\n  strongroom signer enroll oslo-2.enrollment")]
+    Enroll {
+        /// The signer's enrollment file, or the enrollment that an air-gapped signer shows.
+        enrollment: PathBuf,
+    },
+    /// Quarantine a signer, so that no other works with it.
+    ///
+    /// It takes effect at once. Requires the security officer role.
+    #[command(after_help = "Example:\n  \
+        strongroom signer quarantine oslo-1 --reason \"Its host was breached\"")]
     Quarantine {
-        /// The signer's ID.
-        signer: SignerId,
+        #[command(flatten)]
+        signer: SignerArgument,
         /// The reason. Omit personal data: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
     },
     /// Propose to release a quarantined signer.
-    Release {
-        /// The signer's ID.
-        signer: SignerId,
-    },
-    /// Propose to enroll a new signer.
-    Enroll {
-        /// The signer's enrollment file, or the enrollment that an air-gapped signer shows.
-        enrollment: PathBuf,
-    },
+    #[command(after_help = "Example:\n  strongroom signer release oslo-1")]
+    Release(SignerArgument),
     /// Propose to retire a signer that holds no keys.
-    Retire {
-        /// The signer's ID.
-        signer: SignerId,
+    #[command(after_help = "Example:\n  strongroom signer retire oslo-1")]
+    Retire(SignerArgument),
+    /// Propose to change a signer's label.
+    #[command(after_help = "Example:\n  strongroom signer rename oslo-1 bergen-1")]
+    Rename {
+        #[command(flatten)]
+        signer: SignerArgument,
+        /// The new label.
+        #[arg(value_parser = parse_label)]
+        label: Label,
     },
+    /// Exchange data with air-gapped signers.
+    #[command(subcommand)]
+    Airgap(AirgapCommand),
+}
+
+#[derive(Args)]
+pub(crate) struct SignerArgument {
+    /// The signer's label or ID.
+    signer: IdOrLabel,
 }
 
 impl SignerCommand {
-    /// Sends the request, and prints the server's response.
-    pub fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
-        stdout.json(&match self {
-            Self::Quarantine { signer, reason } => {
-                config.post(&format!("/signers/{signer}/quarantine"), &json!({"reason": reason}))?
-            }
-            Self::Release { signer } => {
-                config.propose(&json!({"release_signer": {"signer": signer}}))?
-            }
-            Self::Retire { signer } => {
-                config.propose(&json!({"signers": {"retire": {"signer": signer}}}))?
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        match self {
+            Self::List => {
+                let rows = session.all_rows("/signers", &[])?;
+                let headings = ["ID", "LABEL", "KEYS", "ENTRIES BEHIND", "BUILD", "STATE"];
+                report_list(stdout, &rows, "signers", headings, |signer| {
+                    let build = match signer.text("build_name") {
+                        name if name.is_empty() => format!("{:.12}", signer.text("build")),
+                        name => name,
+                    };
+                    let (id, keys) =
+                        (signer.short_id("signer"), signer.items("keys").len().to_string());
+                    [
+                        id,
+                        signer.text("label"),
+                        keys,
+                        signer.text("behind"),
+                        build,
+                        condition(signer),
+                    ]
+                })
             }
             Self::Enroll { enrollment } => {
-                config.propose(&json!({"signers": {"enroll": read_enrollment(enrollment)?}}))?
+                let enrollment = read_enrollment(enrollment)?;
+                let action = format!("enroll signer {}", enrollment.name("id"));
+                session.propose(&json!({ "signers": { "enroll": enrollment } }), &action, stdout)
             }
-        })
+            Self::Quarantine { signer: SignerArgument { signer }, reason } => {
+                let path = format!("/signers/{}/quarantine", session.find(&SIGNER, signer)?);
+                let response = session.post(&path, json!({ "reason": reason }))?;
+                stdout.report(&response, format_args!("Quarantined signer {signer}."))
+            }
+            Self::Release(SignerArgument { signer }) => {
+                let subject =
+                    json!({ "release_signer": { "signer": session.find(&SIGNER, signer)? } });
+                session.propose(&subject, &format!("release signer {signer}"), stdout)
+            }
+            Self::Retire(SignerArgument { signer }) => {
+                let change = json!({ "retire": { "signer": session.find(&SIGNER, signer)? } });
+                session.propose(
+                    &json!({ "signers": change }),
+                    &format!("retire signer {signer}"),
+                    stdout,
+                )
+            }
+            Self::Rename { signer, label } => {
+                session.rename(&SIGNER, &signer.signer, label, stdout)
+            }
+            Self::Airgap(airgap) => airgap.run(session, stdout),
+        }
+    }
+}
+
+/// Returns `active` if a connected signer can sign with all its keys, and otherwise why it can't.
+pub(crate) fn condition(signer: &Value) -> String {
+    let because = |text: String| unless_empty(&text, |text| format!(": {text}"));
+    if signer.is("retired") {
+        "retired".to_owned()
+    } else if signer.at("quarantined_by").is_string() {
+        format!("quarantined{}", because(signer.text("quarantined_reason")))
+    } else if !signer.is("admitted") {
+        "its build isn't admitted".to_owned()
+    } else if signer.is("offline") {
+        "air-gapped".to_owned()
+    } else if let Some(unusable) = signer.items("unusable").first() {
+        format!(
+            "can't use key {}{}",
+            unusable.short_id("key"),
+            because(unusable.text("reason.message"))
+        )
+    } else {
+        signer.text("state") + &because(signer.text("reason.message"))
     }
 }
 

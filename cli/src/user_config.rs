@@ -7,41 +7,31 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use clap::{Args, Subcommand};
+use clap::Args;
 use serde::Deserialize;
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
-use strongroom_terminal::{cant_read, wait_for};
+use strongroom_terminal::cant_read;
 
 use crate::{HaltConfig, OpenApprovalKey, ServerClient, hsm_key::HsmApprovalKey};
-use serde_json::{Value, json};
-use strongroom_credentials::approval_key::ApprovalKey;
 
-/// The `--config` option of every command that contacts a server or signs.
+/// The environment variable that names the configuration file if `--config` doesn't.
+const CONFIG_VARIABLE: &str = "STRONGROOM_CONFIG";
+
+/// The `--config` option of `strongroom`.
 #[derive(Args)]
 pub struct UserConfigFile {
-    /// Your configuration file, which names the server, your API token and your key.
-    /// Default: `~/.config/strongroom.toml`.
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Your configuration file. Default: $STRONGROOM_CONFIG, or ~/.config/strongroom.toml.
+    #[arg(long, global = true, value_name = "FILE", display_order = 900)]
     pub config: Option<PathBuf>,
-}
-
-/// A group of subcommands that share the `--config` option.
-#[derive(Args)]
-pub struct WithUserConfig<C: Subcommand> {
-    /// The shared option.
-    #[command(flatten)]
-    pub config: UserConfigFile,
-    /// The chosen subcommand.
-    #[command(subcommand)]
-    pub command: C,
 }
 
 /// The `--user-config` option, for commands whose `--config` names a different file.
 #[derive(Args)]
 pub struct ExtraUserConfigFile {
-    /// Your configuration file, which names the server, your API token and your key.
-    /// Default: `~/.config/strongroom.toml`.
+    /// Your configuration file for `strongroom`. Default: $STRONGROOM_CONFIG, or
+    /// ~/.config/strongroom.toml.
     #[arg(long, value_name = "FILE")]
     user_config: Option<PathBuf>,
 }
@@ -60,7 +50,7 @@ pub struct UserConfig {
     /// Your user ID in the governance configuration. Required to sign a genesis, a rollback or a
     /// halt. Default: none.
     pub user: Option<UserId>,
-    /// The path of your approval key, as created by `strongroom key new`. Requires
+    /// The path of your approval key, as created by `strongroom approval-key create`. Requires
     /// `passphrase_file`. Default: none.
     pub key_file: Option<PathBuf>,
     /// The file that holds the passphrase of `key_file`, with mode 0600. Default: none.
@@ -96,15 +86,19 @@ impl UserConfigFile {
     /// that option nor a home directory.
     pub fn path(&self) -> Result<PathBuf> {
         let default = || Some(std::env::home_dir()?.join(".config/strongroom.toml"));
-        let path = self.config.clone().or_else(default);
+        let variable = || std::env::var_os(CONFIG_VARIABLE).map(PathBuf::from);
+        let path = self.config.clone().or_else(variable).or_else(default);
         path.context("this user has no home directory: pass --config FILE")
     }
 
     /// Reads and parses the file, and resolves its relative paths.
     pub fn read(&self) -> Result<UserConfig> {
         let path = self.path()?;
-        let text = fs::read_to_string(&path)
-            .map_err(|error| cant_read(&path, format!("{error}. See docs/reference/config.md")))?;
+        let text = fs::read_to_string(&path).map_err(|error| {
+            let advice = "It must set `server` and `token_file` (docs/reference/config.md#cli). \
+                          Approvers can create it with `strongroom user init`";
+            cant_read(&path, format!("{error}. {advice}"))
+        })?;
         // The full error would quote the offending line, which may contain a secret.
         let config: UserConfig =
             toml::from_str(&text).map_err(|error| cant_read(&path, error.message()))?;
@@ -114,22 +108,6 @@ impl UserConfigFile {
     /// Reads the file and creates a client, for commands that don't sign.
     pub fn connect(&self) -> Result<ServerClient> {
         self.read()?.connect()
-    }
-
-    /// Sends one request, and waits for the response.
-    pub(crate) fn get(&self, path: &str) -> Result<Value> {
-        wait_for(self.connect()?.get(path))
-    }
-
-    /// Like [`Self::get`], for a POST request.
-    pub(crate) fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        wait_for(self.connect()?.post(path, body))
-    }
-
-    /// Opens a proposal about `subject`, and returns the server's response. Blocks the calling
-    /// thread.
-    pub fn propose(&self, subject: &Value) -> Result<Value> {
-        self.post("/approvals", &json!({ "subject": subject }))
     }
 }
 

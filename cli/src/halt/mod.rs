@@ -14,18 +14,23 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_domain::{
-    Bytes, FreezeId, LogId, SignerId, approval_message,
+    Bytes, FreezeId, IdOrLabel, LogId, SignerId, approval_message,
     freeze::{Halt, MAX_REASON, SignedHalt, halt_wire::HaltRequest},
     policy::Label,
 };
+use strongroom_terminal::{CliOutput, counted, wait_for};
 use tokio::time::timeout;
 
 use self::{delivery::deliver_to_all, setup::HaltSetup};
-use strongroom_terminal::{CliOutput, wait_for};
 
-use crate::{UserConfig, UserConfigFile};
+use crate::{
+    UserConfig,
+    fields::Fields as _,
+    lookup::with_advice,
+    session::{Session, next_step, report_list},
+};
 
 /// How long to wait for the server, which must not delay the result.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,42 +58,60 @@ pub struct HaltTarget {
 }
 
 #[derive(Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(subcommand_negates_reqs = true)]
 pub(crate) struct HaltArguments {
     /// The reason for the halt. Omit personal data: it can't be deleted from the log.
     #[arg(long, required = true)]
     reason: Option<String>,
-    #[command(flatten)]
-    config: UserConfigFile,
     #[command(subcommand)]
     command: Option<HaltCommand>,
 }
 
 #[derive(Subcommand)]
 enum HaltCommand {
-    /// Store the signers' addresses and keys in your configuration. Do this before you need it.
+    /// Store the signers' addresses in your configuration.
+    ///
+    /// Do this before you need it.
+    #[command(after_help = "Example:\n  \
+        strongroom halt setup zurich-1.enrollment oslo-1.enrollment")]
     Setup(HaltSetup),
-    /// Test that every signer would accept your halt. This stops nothing.
+    /// Test that every signer would accept your halt.
+    ///
+    /// This stops nothing.
+    #[command(after_help = "Example:\n  strongroom halt drill")]
     Drill,
     /// List the halts in force, as reported by the server.
+    #[command(after_help = "Example:\n  strongroom halt list")]
     List,
     /// Propose to lift halts.
+    #[command(after_help = "Example:\n  strongroom halt lift 5e9f0a1b")]
     Lift {
         /// The IDs of the halts.
         #[arg(required = true)]
-        halts: Vec<FreezeId>,
+        halts: Vec<IdOrLabel>,
     },
 }
 
 impl HaltArguments {
-    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let config = &self.config;
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let config = &session.config;
+        ensure!(
+            self.reason.is_none() || self.command.is_none(),
+            "nothing was halted: --reason takes no subcommand"
+        );
         match &self.command {
             None => halt(&config.read()?, self.reason.as_deref().unwrap_or_default(), stdout),
-            Some(HaltCommand::Setup(setup)) => setup.run(config, stdout),
+            Some(HaltCommand::Setup(setup)) => setup.run(session, stdout),
             Some(HaltCommand::Drill) => drill(&config.read()?, stdout),
-            Some(HaltCommand::List) => stdout.json(&config.get("/halts")?),
-            Some(HaltCommand::Lift { halts }) => lift(config, halts, stdout),
+            Some(HaltCommand::List) => {
+                let headings = ["ID", "SIGNED BY", "IN THE LOG", "REASON"];
+                report_list(stdout, session.get("/halts")?.items(""), "halts", headings, |halt| {
+                    let recorded = if halt.at("unrecorded").is_null() { "yes" } else { "no" };
+                    let officer = session.user_name(halt.at("officer"));
+                    [halt.short_id("halt"), officer, recorded.to_owned(), halt.text("reason")]
+                })
+            }
+            Some(HaltCommand::Lift { halts }) => lift(session, halts, stdout),
         }
     }
 }
@@ -119,10 +142,14 @@ fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result
     });
     // A compromised server could send a long error to scroll the signers' results out of sight.
     let excerpt = |error: anyhow::Error| format!("{:.160}", error.to_string().replace('\n', " "));
-    match recorded.map_err(excerpt) {
-        Ok(_) => stdout.text("server: reports that it has recorded the halt\n")?,
-        Err(error) => stdout.text(&format!("server: has not recorded the halt: {error:?}\n"))?,
-    }
+    let result = json!({ "halt": id, "unconfirmed_by": failed, "is_recorded": recorded.is_ok() });
+    stdout.report(
+        &result,
+        match recorded.map_err(excerpt) {
+            Ok(_) => "server: reports that it has recorded the halt".to_owned(),
+            Err(error) => format!("server: has not recorded the halt: {error:?}"),
+        },
+    )?;
     ensure!(
         is_confirmed,
         "halt {id} is NOT confirmed by {}. Run `systemctl stop strongroom-signer` there, or cut the \
@@ -135,8 +162,11 @@ fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result
 fn drill(config: &UserConfig, stdout: &mut CliOutput<'_>) -> Result<()> {
     let (targets, request) = sign(config, "drill", true)?;
     let failed = deliver_to_all(targets, &request, stdout)?;
+    let text = "Every signer in your configuration would accept your halt. Nothing was stopped.";
+    stdout
+        .report(&json!({ "unconfirmed_by": failed }), if failed.is_empty() { text } else { "" })?;
     ensure!(failed.is_empty(), "you could not halt {}", failed.join(", "));
-    stdout.text("Every signer in your configuration would accept your halt. Nothing was stopped.\n")
+    Ok(())
 }
 
 fn sign<'a>(
@@ -156,27 +186,34 @@ fn sign<'a>(
 }
 
 /// Opens one proposal for the halts that the log records, and one for those known only to signers.
-fn lift(config: &UserConfigFile, ids: &[FreezeId], stdout: &mut CliOutput<'_>) -> Result<()> {
-    let listed = config.get("/halts")?;
+fn lift(session: &Session, references: &[IdOrLabel], stdout: &mut CliOutput<'_>) -> Result<()> {
+    let listed = session.get("/halts")?;
+    let halts =
+        listed.items("").iter().map(|halt| Ok((halt.parse("halt")?, halt.at("unrecorded"))));
+    let halts = halts.collect::<Result<BTreeMap<FreezeId, _>>>()?;
     let mut recorded = Vec::new();
     let mut unrecorded = Vec::new();
-    for id in ids {
-        let is_it = |halt: &&Value| halt.get("halt") == Some(&json!(id));
-        let found = listed.as_array().and_then(|halts| halts.iter().find(is_it));
-        let found = found.with_context(|| {
+    for reference in references {
+        let id = reference.resolve("halt", halts.keys().map(|id| (*id, None::<&str>)));
+        let id = id.map_err(|error| with_advice(&error, "halt"))?;
+        let signed = halts.get(&id).with_context(|| {
             format!("the server knows no halt {id} that is in force: see `strongroom halt list`")
         })?;
-        match found.get("unrecorded").filter(|signed| !signed.is_null()) {
-            Some(signed) => unrecorded.push(signed),
-            None => recorded.push(id),
-        }
+        if signed.is_null() { recorded.push(id) } else { unrecorded.push(signed) }
     }
-    if !recorded.is_empty() {
-        stdout.json(&config.propose(&json!({ "unfreeze": { "freezes": recorded } }))?)?;
+    let subjects = [
+        (recorded.len(), json!({ "unfreeze": { "freezes": recorded } })),
+        (unrecorded.len(), json!({ "lift_unrecorded_halts": { "halts": unrecorded } })),
+    ];
+    let mut approvals = Vec::new();
+    for (count, subject) in subjects.iter().filter(|(count, _)| *count > 0) {
+        let approval = session.open_approval(subject)?;
+        stdout.text(&format!(
+            "Proposed to lift {}.\n{}\n",
+            counted(count, "halt"),
+            next_step(&approval)
+        ))?;
+        approvals.push(approval);
     }
-    if !unrecorded.is_empty() {
-        let subject = json!({ "lift_unrecorded_halts": { "halts": unrecorded } });
-        stdout.json(&config.propose(&subject)?)?;
-    }
-    Ok(())
+    stdout.report(&approvals, "")
 }

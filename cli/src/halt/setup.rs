@@ -11,7 +11,7 @@ use strongroom_secrets::{IfExists, write_durably};
 use super::{HaltConfig, HaltTarget};
 use strongroom_terminal::{CliOutput, read_json, read_text};
 
-use crate::UserConfigFile;
+use crate::session::Session;
 
 #[derive(Args)]
 pub(super) struct HaltSetup {
@@ -38,7 +38,8 @@ struct SignerIdentity {
 }
 
 impl HaltSetup {
-    pub(super) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(super) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let config = &session.config;
         let path = config.path()?;
         ensure!(
             config.read()?.halt.is_none(),
@@ -52,22 +53,25 @@ impl HaltSetup {
             let earlier = signers.insert(name.clone(), HaltTarget { address, id, identity_key });
             ensure!(earlier.is_none(), "two enrollment files have the name {name}");
         }
-        let log = self.log.map_or_else(|| reported_log(config), Ok)?;
+        let log = self.log.map_or_else(|| reported_log(session), Ok)?;
         let table = toml::to_string(&BTreeMap::from([("halt", HaltConfig { log, signers })]))?;
         let text = format!("{}\n{table}", read_text(&path)?);
         write_durably(&path, text.as_bytes(), IfExists::Replace)?;
-        stdout.text(&format!(
-            "Added {} signers of the log {log} to {}.\nNow run `strongroom halt drill`.\n",
-            self.enrollment_files.len(),
-            path.display()
-        ))
+        stdout.report(
+            &serde_json::json!({ "log": log, "config": path }),
+            format_args!(
+                "Added {} signers of the log {log} to {}.\nNow run `strongroom halt drill`.\n",
+                self.enrollment_files.len(),
+                path.display()
+            ),
+        )
     }
 }
 
 /// Fetches the log's ID from the server. A wrong ID can't go unnoticed, because the signers would
 /// refuse the drill.
-fn reported_log(config: &UserConfigFile) -> Result<LogId> {
-    let response = config.get("/governance")?;
+fn reported_log(session: &Session) -> Result<LogId> {
+    let response = session.get("/governance")?;
     let log = response.pointer("/governance/log").and_then(|log| log.as_str()?.parse().ok());
     log.context("the server didn't report the log's ID: add --log")
 }

@@ -1,4 +1,4 @@
-//! Tests of `strongroom price follow`, with a source on this host.
+//! Tests of `strongroom price-feed`, with a source on this host.
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},

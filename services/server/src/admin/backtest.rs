@@ -11,6 +11,7 @@ use strongroom_domain::{
 };
 
 /// The result of re-evaluating one past request.
+#[derive(serde::Serialize)]
 pub(crate) struct BacktestResult {
     /// A description of the request: its entry, amount, destination and transfer.
     pub(crate) request: String,

@@ -3,8 +3,8 @@
 //! own.
 
 use serde_json::json;
-use strongroom_cli::{Approve, UserConfigFile};
-use strongroom_domain::governance::Role;
+use strongroom_cli::{Ballot, UserConfigFile};
+use strongroom_domain::{approval_message::Vote, governance::Role};
 use strongroom_terminal::CliOutput;
 
 use crate::home::{Running, ServerHome, payment, user};
@@ -15,18 +15,18 @@ async fn request_payment(home: &ServerHome, server: &Running, initiator: &str) -
     response.text("approval_id")
 }
 
-/// Returns the CLI command for Ada's vote.
-fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Approve {
-    Approve {
-        proposals: vec![proposal.parse().unwrap()],
-        waiting: false,
-        config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
-        reject: false,
-        yes: true,
-        follow: false,
-        ask: None,
-        ask_token_file: None,
-    }
+/// Approves as Ada through the CLI, and returns what it printed.
+async fn approve_as_ada(
+    home: &ServerHome,
+    server: &Running,
+    proposal: &str,
+) -> anyhow::Result<String> {
+    let proposals = vec![proposal.parse().unwrap()];
+    let ballot = Ballot { proposals, vote: Vote::Approve, is_confirmed: true };
+    let config = UserConfigFile { config: Some(home.user_config("ada", &server.url)) };
+    let mut out = Vec::new();
+    ballot.cast(&config, &mut CliOutput::to(&mut out)).await?;
+    Ok(String::from_utf8(out).unwrap())
 }
 
 #[tokio::test]
@@ -38,8 +38,8 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_approval_message() {
     let response = server.post(&ian, "/transactions", "asked", &body).await;
     let cancel = format!("/transactions/{}/cancel", response.text("id"));
     assert_eq!(server.post(&ian, &cancel, "canceled", &json!({})).await.status, 200);
-    let late = approval_by_ada(&home, &server, &response.text("approval_id"));
-    let error = late.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
+    let late = approve_as_ada(&home, &server, &response.text("approval_id")).await;
+    let error = late.unwrap_err().to_string();
     assert!(error.starts_with("not signed: the proposal is canceled"), "{error}");
     server.stop().await;
 }
@@ -49,10 +49,7 @@ async fn the_command_line_signs_exactly_the_approval_message_that_it_shows() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let proposal = request_payment(&home, &server, "ian").await;
-    let approve = approval_by_ada(&home, &server, &proposal);
-    let mut out = Vec::new();
-    approve.vote(&mut CliOutput::to(&mut out)).await.unwrap();
-    let out = String::from_utf8(out).unwrap();
+    let out = approve_as_ada(&home, &server, &proposal).await.unwrap();
     assert!(out.starts_with("Strongroom approval message, version 1\n"), "{out}");
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
     assert!(out.contains("Known as:     exchange"), "{out}");
@@ -61,7 +58,7 @@ async fn the_command_line_signs_exactly_the_approval_message_that_it_shows() {
     assert_eq!(votes.len(), 1);
     assert_eq!(votes[0]["approver_id"], user("ada").to_string());
     // If the response was lost, a retry reports that the vote is already recorded.
-    let again = approve.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
+    let again = approve_as_ada(&home, &server, &proposal).await.unwrap_err().to_string();
     assert!(again.contains("code already_voted"), "{again}");
     server.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Tests `strongroom approve --follow` against a compromised server. Such a server can request a
+//! Tests `strongroom approval auto` against a compromised server. Such a server can request a
 //! withdrawal that has no order, which Ian simulates here, and it can falsify its responses, which
 //! a proxy simulates. Ada is the auto-approver.
 
@@ -14,7 +14,7 @@ use axum::{
     http::{HeaderMap, Method, StatusCode, Uri},
 };
 use serde_json::{Value, json};
-use strongroom_cli::{Approve, UserConfigFile};
+use strongroom_cli::{AutoApproverArguments, UserConfigFile};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     AccountId, Date, Network, Timestamp, UserId,
@@ -255,18 +255,11 @@ impl ProxiedServer {
     async fn follow_asking(&self, url: String, work: impl Future<Output = ()>) {
         let token_file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&token_file, CALLBACK_TOKEN).unwrap();
-        let arguments = Approve {
-            proposals: Vec::new(),
-            waiting: false,
-            config: UserConfigFile { config: Some(self.home.user_config("ada", &self.proxy_url)) },
-            reject: false,
-            yes: false,
-            follow: true,
-            ask: Some(url),
-            ask_token_file: Some(token_file.path().to_owned()),
-        };
+        let orders_token_file = Some(token_file.path().to_owned());
+        let arguments = AutoApproverArguments { orders_url: url, orders_token_file };
+        let config = UserConfigFile { config: Some(self.home.user_config("ada", &self.proxy_url)) };
         tokio::select! {
-            ended = Box::pin(strongroom_cli::follow(&arguments)) => panic!("{ended:?}"),
+            ended = Box::pin(arguments.run(&config)) => panic!("{ended:?}"),
             done = tokio::time::timeout(Duration::from_mins(1), work) => done.unwrap(),
         }
     }
@@ -334,7 +327,7 @@ async fn an_auto_approvers_rejection_opens_an_alert() {
     let proposal = created.text("approval_id");
     let token_file = home.path("bot.token").display().to_string();
     let grant = ["--user", &bots[0].to_string(), "--role", "approver", "--out", &token_file];
-    home.say_token("issue", &grant).unwrap();
+    home.say_token("create", &grant).unwrap();
     let (token, key) = (home.token("bot"), key_of(bots[0].0));
     let shown = server.get(&token, &message_path(&proposal, "reject").replace("/api/v1", "")).await;
     let signature = sign(&key, &shown.text("message"));

@@ -3,7 +3,8 @@
 
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_cli::{Approve, UserConfigFile};
+use strongroom_cli::{Ballot, UserConfigFile};
+use strongroom_domain::approval_message::Vote;
 use strongroom_terminal::CliOutput;
 
 use crate::home::{Running, ServerHome, approval_key, payment};
@@ -74,18 +75,14 @@ async fn a_canceled_proposal_is_left_out_of_the_next_list() {
     cancel(&home, &server, &proposals[0]).await;
     assert_eq!(server.post(&cyd, PATH, "list", &list).await.body["code"], "proposal_not_open");
 
-    let approve = Approve {
+    let ballot = Ballot {
         proposals: proposals.iter().map(|id| id.parse().unwrap()).collect(),
-        waiting: false,
-        config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
-        reject: false,
-        yes: true,
-        follow: false,
-        ask: None,
-        ask_token_file: None,
+        vote: Vote::Approve,
+        is_confirmed: true,
     };
+    let config = UserConfigFile { config: Some(home.user_config("ada", &server.url)) };
     let mut out = Vec::new();
-    let error = approve.vote(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
+    let error = ballot.cast(&config, &mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
     assert!(error.contains(&format!("{}: the proposal is canceled", proposals[0])), "{error}");
     let out = String::from_utf8(out).unwrap();
     assert!(out.contains("Total amount: 0.00010000 LTC"), "{out}");

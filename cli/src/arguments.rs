@@ -9,16 +9,19 @@ use strongroom_terminal::{CliOutput, EXIT_CODES, OutputFormat, explain_refusal};
 
 use crate::{
     UserConfigFile, account::AccountCommand, approval::ApprovalCommand,
-    approval_key::ApprovalKeyCommand, genesis::GenesisCommand, governance::GovernanceCommand,
-    halt::HaltArguments, key::KeyCommand, lightning::LightningCommand, policy::PolicyCommand,
-    price_feed::PriceFeedArguments, reserves::ReservesCommand, rollback::LogCommand,
-    session::Session, signer::SignerCommand, transaction::TransactionCommand, user::UserCommand,
+    approval_key::ApprovalKeyCommand, client::ClientCommand, compliance::ComplianceCommand,
+    deposit::DepositCommand, discrepancy::DiscrepancyCommand, freeze::FreezeCommand,
+    genesis::GenesisCommand, governance::GovernanceCommand, halt::HaltArguments, key::KeyCommand,
+    lightning::LightningCommand, policy::PolicyCommand, price_feed::PriceFeedArguments,
+    raw_request::RawRequest, report::ReportCommand, reserves::ReservesCommand,
+    rollback::LogCommand, service_account::ServiceAccountCommand, session::Session,
+    signer::SignerCommand, status, transaction::TransactionCommand, user::UserCommand,
     wallet::WalletCommand,
 };
 
 /// The headings in the help, each with the first command below it.
 const SECTIONS: [(&str, &str); 4] = [
-    ("Daily operations", "transaction"),
+    ("Daily operations", "status"),
     ("Governance", "policy"),
     ("Audit and compliance", "reserves"),
     ("Other", "price-feed"),
@@ -46,12 +49,18 @@ pub struct CliArguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Show alerts, and what blocks or delays withdrawals.
+    #[command(after_help = "Example:\n  strongroom status")]
+    Status,
     /// Create, inspect, speed up and cancel withdrawals.
     #[command(subcommand)]
     Transaction(TransactionCommand),
     /// Review approval requests, and vote on them.
     #[command(subcommand)]
     Approval(ApprovalCommand),
+    /// Block withdrawals by client, wallet or address, or all.
+    #[command(subcommand)]
+    Freeze(FreezeCommand),
     /// Stop every signer at once, without the server.
     ///
     /// Use this instead of a freeze if the server may be compromised. Requires the security
@@ -60,21 +69,35 @@ enum Command {
         strongroom halt --reason \"Unknown withdrawals\"\n  \
         strongroom halt drill")]
     Halt(HaltArguments),
+    /// Create and inspect clients.
+    #[command(subcommand)]
+    Client(ClientCommand),
     /// Open accounts, and show balances and statements.
     #[command(subcommand)]
     Account(AccountCommand),
     /// Create, inspect and rotate wallets, and get addresses.
     #[command(subcommand)]
     Wallet(WalletCommand),
+    /// Inspect deposits.
+    #[command(subcommand)]
+    Deposit(DepositCommand),
     /// Manage the liquidity of the institution's Lightning node.
     #[command(subcommand)]
     Lightning(LightningCommand),
+    /// Send an authenticated request to any route of the API.
+    #[command(after_help = "Examples:\n  \
+        strongroom api GET /limits\n  \
+        strongroom api GET /reconciliation")]
+    Api(RawRequest),
     /// Show, check and propose policies.
     #[command(subcommand)]
     Policy(PolicyCommand),
     /// Enroll, change and suspend users.
     #[command(subcommand)]
     User(UserCommand),
+    /// Enroll observers, mirrors and other service accounts.
+    #[command(subcommand)]
+    ServiceAccount(ServiceAccountCommand),
     /// Create and show the key with which you sign votes.
     #[command(subcommand)]
     ApprovalKey(ApprovalKeyCommand),
@@ -96,6 +119,17 @@ enum Command {
     /// Run proofs of reserves.
     #[command(subcommand)]
     Reserves(ReservesCommand),
+    /// List and resolve reconciliation discrepancies.
+    #[command(subcommand)]
+    Discrepancy(DiscrepancyCommand),
+    /// Evaluate the audit controls.
+    #[command(subcommand)]
+    Report(ReportCommand),
+    /// Propose attestations, sanctions lists and VASPs.
+    ///
+    /// Personal data and cases stay on the compliance server: see `strongroom-compliance`.
+    #[command(subcommand)]
+    Compliance(ComplianceCommand),
     /// Run a signed price feed.
     ///
     /// Polls JSON price sources, signs the prices with your Ed25519 approval key, and writes them
@@ -122,14 +156,20 @@ impl CliArguments {
 impl Command {
     fn run(self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
+            Self::Status => status::run(session, stdout),
             Self::Transaction(command) => command.run(session, stdout),
             Self::Approval(command) => command.run(session, stdout),
+            Self::Freeze(command) => command.run(session, stdout),
             Self::Halt(command) => command.run(session, stdout),
+            Self::Client(command) => command.run(session, stdout),
             Self::Account(command) => command.run(session, stdout),
             Self::Wallet(command) => command.run(session, stdout),
+            Self::Deposit(command) => command.run(session, stdout),
             Self::Lightning(command) => command.run(session, stdout),
+            Self::Api(request) => request.run(session, stdout),
             Self::Policy(command) => command.run(session, stdout),
             Self::User(command) => command.run(session, stdout),
+            Self::ServiceAccount(command) => command.run(session, stdout),
             Self::ApprovalKey(command) => command.run(&session.config, stdout),
             Self::Key(command) => command.run(session, stdout),
             Self::Signer(command) => command.run(session, stdout),
@@ -137,6 +177,9 @@ impl Command {
             Self::Genesis(command) => command.run(&session.config, stdout),
             Self::Log(LogCommand::Rollback(command)) => command.run(&session.config, stdout),
             Self::Reserves(command) => command.run(session, stdout),
+            Self::Discrepancy(command) => command.run(session, stdout),
+            Self::Report(command) => command.run(session, stdout),
+            Self::Compliance(command) => command.run(session, stdout),
             Self::PriceFeed(feed) => feed.run(&session.config),
             Self::Completion { shell } => {
                 let mut script = Vec::new();

@@ -1,0 +1,60 @@
+//! `strongroom discrepancy`: the differences that reconciliation found between the ledger and the
+//! chains.
+
+use anyhow::Result;
+use clap::Subcommand;
+use serde_json::json;
+use strongroom_domain::IdOrLabel;
+use strongroom_terminal::CliOutput;
+use uuid::Uuid;
+
+use crate::{
+    fields::Fields as _,
+    lookup::with_advice,
+    session::{ListLimit, Session, report_list},
+};
+
+#[derive(Subcommand)]
+pub(crate) enum DiscrepancyCommand {
+    /// List discrepancies, and their explanations.
+    #[command(after_help = "Example:\n  strongroom discrepancy list")]
+    List(ListLimit),
+    /// Record the explanation of a discrepancy.
+    #[command(after_help = "Example:\n  \
+        strongroom discrepancy resolve 9e0f1a2b --reason \"The node was out of sync\"")]
+    Resolve {
+        /// The discrepancy's ID.
+        discrepancy: IdOrLabel,
+        /// The explanation. Omit personal data: it can't be deleted from the log.
+        #[arg(long)]
+        reason: String,
+    },
+}
+
+impl DiscrepancyCommand {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        match self {
+            Self::List(limit) => {
+                let rows = session.newest_rows("/discrepancies", &[], limit, stdout)?;
+                let headings = ["ID", "FOUND", "OWNER", "ABOUT", "EXPLANATION"];
+                report_list(stdout, &rows, "discrepancies", headings, |row| {
+                    let (id, owner) =
+                        (row.short_id("discrepancy"), session.user_name(row.at("owner")));
+                    [id, row.time("found_at"), owner, row.text("about"), row.text("reason")]
+                })
+            }
+            Self::Resolve { discrepancy, reason } => {
+                let rows = session.all_rows("/discrepancies", &[])?;
+                let ids = rows.iter().filter_map(|row| row.parse::<Uuid>("discrepancy").ok());
+                let id = discrepancy.resolve("discrepancy", ids.map(|id| (id, None::<&str>)));
+                let id = id.map_err(|error| with_advice(&error, "discrepancy"))?;
+                let path = format!("/discrepancies/{id}/resolve");
+                let resolved = session.post(&path, json!({ "reason": reason }))?;
+                stdout.report(
+                    &resolved,
+                    format_args!("Resolved discrepancy {}.", IdOrLabel::abbreviate(id)),
+                )
+            }
+        }
+    }
+}

@@ -31,7 +31,7 @@ pub struct Config {
     /// while the server is waiting for the event log. `/metrics` is served only here. Default:
     /// none.
     pub monitor: Option<SocketAddr>,
-    /// The data directory created by `strongroom-server setup`.
+    /// The data directory created by `strongroom-server init`.
     pub data: PathBuf,
     /// The file that contains the data directory's passphrase. Its mode must be 0600.
     pub passphrase_file: PathBuf,
@@ -188,7 +188,7 @@ impl Default for ReconciliationConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PricesConfig {
-    /// A file with one signed price per line, as written by `strongroom price follow`. Default:
+    /// A file with one signed price per line, as written by `strongroom price-feed`. Default:
     /// none.
     pub file: Option<PathBuf>,
     /// A URL that returns the same format, as an alternative to `file`. It must use `https://`, or

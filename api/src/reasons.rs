@@ -36,7 +36,7 @@ define_reasons! {
         next "Set `compliance` in mirror.toml";
     forwarding_requires_mirror_token() =
         "a mirror forwards writes only for API tokens of its own service account",
-        next "Set `service_account` in mirror.toml, and issue one with `strongroom-mirror token issue`";
+        next "Set `service_account` in mirror.toml, and issue one with `strongroom-mirror api-token create`";
     mainnet_unobserved(network: Network) =
         "the policy requires no observers on {network}, so a compromised custody server could \
          invent deposits",

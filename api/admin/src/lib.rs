@@ -16,14 +16,17 @@
 //!
 //! # Where to start
 //!
-//! - [`TokenCommand`]: issues, lists and revokes the API tokens of a [`TokenHost`].
+//! - [`TokenCommand`]: creates, lists and revokes the API tokens of a [`TokenHost`].
+//! - [`LogDirectory`]: the names in a log.
 //! - [`OutputFile`]: a command's output, created before the command drops its privileges.
 
+mod log_directory;
 mod output_file;
 mod reasons;
 mod token;
 
+pub use log_directory::LogDirectory;
 pub use output_file::OutputFile;
 pub use token::{
-    DEFAULT_LIFETIME_DAYS, TokenCommand, TokenHost, TokenIssue, days_from_now, replay_governance,
+    DEFAULT_LIFETIME_DAYS, TokenCommand, TokenCreate, TokenHost, days_from_now, user_name,
 };

@@ -1,4 +1,4 @@
-//! The `token` command: manages API tokens, which authenticate requests as a user or service account.
+//! The `api-token` command: manages API tokens, which authenticate requests as a user or service account.
 //! A new token is written to a file that only its owner can read.
 
 use std::{collections::BTreeSet, future::Future, path::PathBuf};
@@ -6,18 +6,20 @@ use std::{collections::BTreeSet, future::Future, path::PathBuf};
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 use ipnet::IpNet;
-use serde_json::{Value, json};
-use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, network, role_of};
+use serde_json::json;
+use strongroom_api::{
+    access::{ApiTokenScope, ApiTokens, Grant, ListedToken, network},
+    names::{self, UserNames},
+};
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
-    Aggregate as _, ClientId, ErrorCode, Event, RecordedEntry, Refusal, Timestamp, UserId,
+    ErrorCode, IdOrLabel, Refusal, Timestamp, UserId,
     governance::{Governance, Role},
 };
-use strongroom_eventlog::{EntryRef, leaf_hash};
 use strongroom_service::{clock, state::ServerState};
-use strongroom_store::RawRow;
+use strongroom_terminal::{CliOutput, Table, parse_role, wait_for};
 
-use crate::{OutputFile, reasons};
+use crate::{LogDirectory, OutputFile, reasons};
 
 /// The default lifetime of an API token, in days.
 pub const DEFAULT_LIFETIME_DAYS: u16 = 365;
@@ -31,23 +33,27 @@ pub fn days_from_now(days: u16) -> Timestamp {
 pub trait TokenHost: Args {
     /// The content of the configuration file.
     type Config;
+    /// The binary's name, for the examples in its help.
+    const BINARY: &'static str;
 
     /// Loads the configuration. It may drop privileges, so it is called before any thread starts.
     fn load(&self) -> Result<Self::Config>;
     /// Returns the owner of tokens that are issued without `--user`.
     fn default_owner(config: &Self::Config) -> Option<UserId>;
-    /// Reads the governance configuration, or returns `None` if the host has no log yet.
-    fn governance(config: &Self::Config) -> Result<Option<Governance>>;
+    /// Reads the names in the log, or returns `None` if the host has no log yet.
+    fn directory(config: &Self::Config) -> Result<Option<LogDirectory>>;
     /// Opens the state that has the tokens. The host may be running.
     fn state(config: &Self::Config) -> impl Future<Output = Result<ServerState>>;
 }
 
-/// The subcommands of `token`.
+/// The subcommands of `api-token`.
 #[derive(Subcommand)]
 pub enum TokenCommand<H: TokenHost> {
-    /// Issue an API token for a user or service account.
-    Issue(TokenIssue<H>),
+    /// Create an API token for a user or service account.
+    #[command(after_help = example::<H>("create --user anna --role initiator --out anna.token"))]
+    Create(TokenCreate<H>),
     /// Revoke an API token, with immediate effect.
+    #[command(after_help = example::<H>("revoke 11900205f89e86f4"))]
     Revoke {
         /// The host that issued the token.
         #[command(flatten)]
@@ -56,26 +62,31 @@ pub enum TokenCommand<H: TokenHost> {
         token: String,
     },
     /// List all API tokens, without their secrets.
+    #[command(after_help = example::<H>("list"))]
     List(H),
 }
 
-/// The options of `token issue`.
+fn example<H: TokenHost>(arguments: &str) -> String {
+    format!("Example:\n  {} api-token {arguments}", H::BINARY)
+}
+
+/// The options of `api-token create`.
 #[derive(Args)]
-pub struct TokenIssue<H: TokenHost> {
+pub struct TokenCreate<H: TokenHost> {
     #[command(flatten)]
     config: H,
-    /// The ID of the user or service account. Required, except on a mirror, where the default is its
+    /// The user or service account. Required, except on a mirror, where the default is its
     /// service account.
     #[arg(long)]
-    user: Option<UserId>,
+    user: Option<IdOrLabel>,
     /// The roles that the token grants. The user must have all of them.
-    #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role)]
+    #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role())]
     roles: Vec<Role>,
     /// Limit the token to the data of these clients. Default: all clients.
     #[arg(long = "client", num_args = 1..)]
-    clients: Vec<ClientId>,
+    clients: Vec<IdOrLabel>,
     /// The IP ranges from which the token can be used, such as 10.1.0.0/16. Default: any address.
-    #[arg(long = "network", num_args = 1.., value_parser = network)]
+    #[arg(long = "ip-range", value_name = "CIDR", num_args = 1.., value_parser = network)]
     networks: Vec<IpNet>,
     /// The number of days after which the token expires.
     #[arg(long, default_value_t = DEFAULT_LIFETIME_DAYS, value_parser = clap::value_parser!(u16).range(1..))]
@@ -89,55 +100,100 @@ pub struct TokenIssue<H: TokenHost> {
     out: PathBuf,
 }
 
-fn parse_role(text: &str) -> Result<Role> {
-    role_of(text).context("expected a role, such as initiator, approver or auditor")
-}
-
 impl<H: TokenHost> TokenCommand<H> {
-    /// Runs the command, and returns what it prints. Must not be called from async code.
-    pub fn run(&self) -> Result<Value> {
+    /// Runs the command. Must not be called from async code.
+    pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Issue(issue) => issue.run(),
-            Self::Revoke { config, token } => with_tokens::<H>(&config.load()?, async |tokens| {
-                tokens.revoke(token, clock::now()).await?;
-                Ok(json!({ "revoked": token }))
-            }),
+            Self::Create(create) => create.run(stdout),
+            Self::Revoke { config, token } => {
+                let config = config.load()?;
+                wait_for(async {
+                    Ok(ApiTokens(H::state(&config).await?).revoke(token, clock::now()).await?)
+                })?;
+                stdout.report(
+                    &json!({ "revoked": token }),
+                    format_args!("Revoked API token {token}."),
+                )
+            }
             Self::List(config) => {
-                with_tokens::<H>(&config.load()?, async |tokens| Ok(json!(tokens.list().await?)))
+                let config = config.load()?;
+                let (tokens, names) = wait_for(async {
+                    let state = H::state(&config).await?;
+                    Ok((ApiTokens(state.clone()).list().await?, names::read(&state).await?))
+                })?;
+                stdout.report(&tokens, token_table(&tokens, &names))
             }
         }
     }
 }
 
-fn with_tokens<H: TokenHost>(
-    config: &H::Config,
-    work: impl AsyncFnOnce(ApiTokens) -> Result<Value>,
-) -> Result<Value> {
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime?.block_on(async { work(ApiTokens(H::state(config).await?)).await })
+/// Returns a user's name, or else their abbreviated ID.
+pub fn user_name(names: &UserNames, user: UserId) -> String {
+    names.get(&user).map_or_else(|| IdOrLabel::abbreviate(user), ToString::to_string)
 }
 
-impl<H: TokenHost> TokenIssue<H> {
-    fn run(&self) -> Result<Value> {
+fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
+    let mut table = Table::new(&["ID", "OWNER", "ROLES", "CLIENTS", "STATE"]);
+    for ListedToken { token, record } in tokens {
+        let Grant { user, roles, bounds } = &record.grant;
+        let state = match (record.revoked_at, bounds.expires_at) {
+            (Some(at), _) => format!("revoked on {:.10}", at.to_string()),
+            (None, Some(at)) if at <= clock::now() => format!("expired on {:.10}", at.to_string()),
+            (None, Some(at)) => format!("valid until {:.10}", at.to_string()),
+            (None, None) => "valid until revoked".to_owned(),
+        };
+        let roles: Vec<_> = roles.iter().map(|role| role.name()).collect();
+        let clients =
+            bounds.clients.as_ref().map_or_else(|| "all".to_owned(), |ids| ids.len().to_string());
+        table.row([token.clone(), user_name(names, *user), roles.join(", "), clients, state]);
+    }
+    table
+}
+
+impl<H: TokenHost> TokenCreate<H> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.out)?;
         let config = self.config.load()?;
-        let user = self.user.or_else(|| H::default_owner(&config));
-        let user = user.context("the token needs an owner: name one with `--user`")?;
+        let directory = H::directory(&config)?;
+        let (id, user, names) = wait_for(async {
+            let state = H::state(&config).await?;
+            let names = names::read(&state).await?;
+            let grant = self.grant(H::default_owner(&config), directory.as_ref(), &names)?;
+            let user = grant.user;
+            Ok((hand_out(&ApiTokens(state), grant, |line| out.write(line)).await?, user, names))
+        })?;
+        let result = json!({ "token": id.as_str(), "user": user, "file": self.out });
+        let (owner, file) = (user_name(&names, user), self.out.display());
+        stdout.report(&result, format_args!("Wrote API token {id} for {owner} to {file}."))
+    }
+
+    /// Resolves the names in the arguments. Without a log, they must be complete IDs.
+    fn grant(
+        &self,
+        default_owner: Option<UserId>,
+        log: Option<&LogDirectory>,
+        names: &UserNames,
+    ) -> Result<Grant> {
+        let empty = LogDirectory::default();
+        let directory = log.unwrap_or(&empty);
+        let enrolled = directory.governance.in_force().ok().into_iter();
+        let users = enrolled
+            .flat_map(|enrolled| enrolled.users.keys().chain(enrolled.service_accounts.keys()));
+        let user = match &self.user {
+            Some(user) => user.resolve("user", users.map(|id| (*id, names.get(id))))?,
+            None => default_owner.context("the token needs an owner: name one with `--user`")?,
+        };
         let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
-        if let Some(governance) = H::governance(&config)? {
-            check_roles(&governance, user, &roles)?;
+        if log.is_some() {
+            check_roles(&directory.governance, user, &roles)?;
         }
-        let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
-        let clients = (!clients.is_empty()).then_some(clients);
+        let clients = self.clients.iter().map(|client| directory.find_client(client));
+        let clients = Some(clients.collect::<Result<BTreeSet<_>>>()?).filter(|ids| !ids.is_empty());
         let expires_at = (!self.no_expiry).then(|| days_from_now(self.days));
-        let bounds = ApiTokenScope { clients, networks: self.networks.clone(), expires_at };
-        let grant = Grant { user, roles: roles.clone(), bounds };
-        with_tokens::<H>(&config, async |tokens| {
-            let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
-            Ok(
-                json!({ "token": id.as_str(), "user": user, "roles": roles, "expires_at": expires_at }),
-            )
+        Ok(Grant {
+            user,
+            roles,
+            bounds: ApiTokenScope { clients, networks: self.networks.clone(), expires_at },
         })
     }
 }
@@ -155,21 +211,8 @@ fn check_roles(governance: &Governance, user: UserId, roles: &BTreeSet<Role>) ->
     Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
 }
 
-/// Applies the governance events of a stored entry, without verifying it.
-pub fn replay_governance(governance: &mut Governance, row: &RawRow) -> Result<()> {
-    let Some(entry) = read_entry(row) else { return Ok(()) };
-    for (_, event) in &entry.events {
-        let Event::Governance(event) = event else { continue };
-        governance.evolve(event, entry.time).map_err(|error| {
-            let reason = reasons::governance_replay_failed().with_diagnostic(error);
-            Refusal::new(ErrorCode::GovernanceState, reason)
-        })?;
-    }
-    Ok(())
-}
-
 /// Issues a token and passes it to `write`. A crash in between leaves a valid token that was never
-/// delivered, which `token list` shows.
+/// delivered, which `api-token list` shows.
 async fn hand_out(
     tokens: &ApiTokens,
     grant: Grant,
@@ -183,13 +226,6 @@ async fn hand_out(
         return Err(error);
     }
     Ok(id)
-}
-
-/// Decodes an entry, or returns `None` if this build can't. Skipping it is safe, because the host
-/// checks the roles anyway.
-fn read_entry(row: &RawRow) -> Option<RecordedEntry> {
-    let entry = EntryRef::parse(&row.entry).ok()?;
-    RecordedEntry::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
 }
 
 #[cfg(test)]

@@ -14,7 +14,9 @@ pub use credentials::{
 };
 pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;
-pub use tokens::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, TokenRecord, role_of};
+pub use tokens::{
+    ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord, role_of,
+};
 
 #[cfg(test)]
 mod tests;

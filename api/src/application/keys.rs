@@ -173,13 +173,13 @@ impl Application {
     }
 }
 
-/// The unmodified file that `strongroom-signer backup` wrote. Its format is internal to the signer.
+/// The unmodified file that `strongroom-signer share backup` wrote. Its format is internal to the signer.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(transparent)]
 struct RecordBackup(BackedUp);
 
-/// The unmodified file that `strongroom-signer drill` wrote. Its format is internal to the signer.
+/// The unmodified file that `strongroom-signer share drill` wrote. Its format is internal to the signer.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(transparent)]
@@ -253,7 +253,7 @@ impl Application {
 struct ProveCosigner {
     /// The cosigner's position in the key's descriptor, starting at 1.
     place: u16,
-    /// The signature over the message, in hex. `strongroom-signer offline prove` prints it. A
+    /// The signature over the message, in hex. `strongroom-signer multisig prove` prints it. A
     /// hardware wallet's signed message (BIP 137) is accepted too.
     #[schema(value_type = String)]
     signature: Bytes,
@@ -371,7 +371,7 @@ struct RequestChange {
     #[schema(value_type = Option<Uuid>)]
     joining: Option<SignerId>,
     /// Whether officers restore the lost signer's share from its backup at the new signer
-    /// (`strongroom-signer restore`). Default: the other signers generate the new share.
+    /// (`strongroom-signer share restore`). Default: the other signers generate the new share.
     #[serde(default)]
     restore: bool,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.

@@ -42,7 +42,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .says(
             "Returns the checkpoints that key custodians carry to an air-gapped signer.",
             "They need the entries of the log up to the last checkpoint, too, which \
-                 `/api/v1/log/entries` returns. `strongroom airgap export` writes both to a medium.",
+                 `/api/v1/log/entries` returns. `strongroom signer airgap export` writes both to a medium.",
         ),
         post(
             "import_offline_session",

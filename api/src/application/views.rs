@@ -251,7 +251,7 @@ views! {
         descriptor: String,
         /// All parties that can sign.
         cosigners: Vec<KeyCosigner>,
-        /// The message that each cosigner signs. `strongroom-signer offline prove` also displays
+        /// The message that each cosigner signs. `strongroom-signer multisig prove` also displays
         /// it.
         message: String,
     }

@@ -50,7 +50,7 @@ pub fn document() -> &'static Value {
         }
         components["securitySchemes"]["token"] = json!({
             "type": "http", "scheme": "bearer",
-            "description": "An API token, `sr1_<id>_<secret>`. `strongroom-server token issue` creates one.",
+            "description": "An API token, `sr1_<id>_<secret>`. `strongroom-server api-token create` creates one.",
         });
         components["responses"]["Problem"] = json!({
             "description": "The request failed. `type` classifies the error, and `detail` explains it.",

@@ -11,39 +11,19 @@ use strongroom_domain::{NetworkClass, governance::Role, policy::unobserved_netwo
 use strongroom_eventlog::leaf_hash;
 use strongroom_follower::{AskError, Client};
 use strongroom_secrets::read_secret;
+use strongroom_terminal::{Checklist, CliOutput};
 use tokio::time::timeout;
 
 use crate::{
     config::{MirrorConfig, Upstreams},
     data_directory::DataDirectory,
-    output::print_line,
 };
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Prints one line per check and counts the failures.
-#[derive(Default)]
-struct Checklist {
-    failures: u32,
-}
-
-impl Checklist {
-    fn require(&mut self, subject: &str, result: Result<String>) -> Result<()> {
-        self.failures = self.failures.saturating_add(result.is_err().into());
-        print(subject, result, "FAILED")
-    }
-}
-
-fn print(subject: &str, result: Result<String>, bad: &str) -> Result<()> {
-    print_line(&match result {
-        Ok(detail) => format!("ok       {subject}: {detail}"),
-        Err(error) => format!("{bad:<8} {subject}: {error:#}"),
-    })
-}
-
 /// Runs all checks, and fails if a required one does.
-pub(crate) async fn run(config: &MirrorConfig) -> Result<()> {
-    let mut list = Checklist::default();
+pub(crate) async fn run(config: &MirrorConfig, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let mut list = Checklist::new(stdout);
     list.require("configuration", configuration(config))?;
     let mut roles = BTreeSet::new();
     match open_credential(config) {
@@ -73,14 +53,14 @@ pub(crate) async fn run(config: &MirrorConfig) -> Result<()> {
             let forwards = config.service_account.is_some() && roles.contains(&Role::Initiator);
             match observed(&directory).transpose() {
                 Some(result) if forwards => list.require("observers", result)?,
-                Some(result) => print("observers", result, "warning")?,
-                None => print_line("warning  observers: unknown until the mirror has caught up")?,
+                Some(result) => list.advise("observers", result)?,
+                None => list
+                    .advise("observers", Err(anyhow!("unknown until the mirror has caught up")))?,
             }
         }
         Err(error) => list.require("data", Err(error))?,
     }
-    ensure!(list.failures == 0, "{} checks failed", list.failures);
-    Ok(())
+    list.finish()
 }
 
 fn configuration(config: &MirrorConfig) -> Result<String> {
@@ -150,7 +130,9 @@ fn not_halted(directory: &DataDirectory) -> Result<String> {
 
 /// Checks the policy in the mirror's own copy of the log. Returns `None` if it has none yet.
 fn observed(directory: &DataDirectory) -> Result<Option<String>> {
-    let Some(governance) = directory.governance()? else { return Ok(None) };
+    let Some(governance) = directory.log_directory()?.map(|log| log.governance) else {
+        return Ok(None);
+    };
     let unobserved = unobserved_networks(&governance.in_force()?.policy);
     let unobserved = unobserved.filter(|network| network.class() != NetworkClass::Testnet);
     let names: Vec<_> = unobserved.map(|network| network.to_string()).collect();

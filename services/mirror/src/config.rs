@@ -46,7 +46,7 @@ pub(crate) struct MirrorConfig {
     /// The ID of the service account under which the mirror reads the log and forwards writes.
     /// Requires `key`. Default: none.
     pub(crate) service_account: Option<UserId>,
-    /// The directory of the service account's key, as created by `strongroom key new`. Default:
+    /// The directory of the service account's key, as created by `strongroom approval-key create`. Default:
     /// none.
     pub(crate) key: Option<PathBuf>,
     /// For a read-only mirror, instead of `service_account`: the file with an API token of the

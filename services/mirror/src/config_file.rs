@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
-use strongroom_admin::TokenHost;
-use strongroom_domain::{UserId, governance::Governance};
+use strongroom_admin::{LogDirectory, TokenHost};
+use strongroom_domain::UserId;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_service::state::ServerState;
 
@@ -20,6 +20,7 @@ pub(crate) struct MirrorConfigFile {
 
 impl TokenHost for MirrorConfigFile {
     type Config = MirrorConfig;
+    const BINARY: &'static str = "strongroom-mirror";
 
     /// As root, this drops privileges to the owner of the data directory, because the mirror couldn't
     /// open files that root creates there.
@@ -33,8 +34,8 @@ impl TokenHost for MirrorConfigFile {
         config.service_account
     }
 
-    fn governance(config: &MirrorConfig) -> Result<Option<Governance>> {
-        DataDirectory::open(&config.data)?.governance()
+    fn directory(config: &MirrorConfig) -> Result<Option<LogDirectory>> {
+        DataDirectory::open(&config.data)?.log_directory()
     }
 
     async fn state(config: &MirrorConfig) -> Result<ServerState> {

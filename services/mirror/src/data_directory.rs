@@ -7,8 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use strongroom_admin::replay_governance;
-use strongroom_domain::governance::Governance;
+use strongroom_admin::LogDirectory;
 use strongroom_secrets::{IfExists, Sealer, Secret, make_private_directory, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{PAGE_LIMIT, SqliteAudit, SqliteLog, StoreOptions};
@@ -63,7 +62,7 @@ impl DataDirectory {
         self.0.join("evidence")
     }
 
-    /// Excludes other `serve` and `resume` processes until the returned file is dropped. The log's own
+    /// Excludes other `run` and `resume` processes until the returned file is dropped. The log's own
     /// lock isn't enough, because `resume` replaces the log.
     pub(crate) fn lock(&self) -> Result<fs::File> {
         let directory = fs::File::open(&self.0)?;
@@ -75,17 +74,17 @@ impl DataDirectory {
 
     /// Replays the governance configuration from the copy of the log, even while the mirror runs.
     /// Returns `None` if the mirror has never caught up.
-    pub(crate) fn governance(&self) -> Result<Option<Governance>> {
+    pub(crate) fn log_directory(&self) -> Result<Option<LogDirectory>> {
         if !self.checkpoint().try_exists()? || !self.log().try_exists()? {
             return Ok(None);
         }
         let log = SqliteAudit::open_read_only(self.log())?;
-        let (mut governance, mut after) = (Governance::default(), 0);
+        let (mut directory, mut after) = (LogDirectory::default(), 0);
         loop {
             let page = log.raw_after(after, PAGE_LIMIT)?;
-            let Some(last) = page.last() else { return Ok(Some(governance)) };
+            let Some(last) = page.last() else { return Ok(Some(directory)) };
             after = last.stored_position;
-            page.iter().try_for_each(|row| replay_governance(&mut governance, row))?;
+            page.iter().try_for_each(|row| directory.apply(row))?;
         }
     }
 

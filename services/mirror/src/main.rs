@@ -27,37 +27,43 @@ use anyhow::{Context as _, Result};
 use clap::{Parser, Subcommand};
 use strongroom_admin::{TokenCommand, TokenHost as _};
 use strongroom_replay::LogFinding;
-use strongroom_secrets::{Memory, harden};
+use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 
 use crate::{
-    config_file::MirrorConfigFile,
-    name_request::AskName,
-    output::{note, print_line},
-    postgres::PostgresCommand,
+    config_file::MirrorConfigFile, name_request::AskName, output::note, postgres::PostgresCommand,
 };
 
-/// Verify an institution's log, and serve it through the API or in your own database.
+/// Verify a log, and serve it through the API or in PostgreSQL.
 #[derive(Parser)]
 #[command(name = "strongroom-mirror", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    format: OutputFormat,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Follow the log, and serve the API from its witnessed entries, until SIGTERM or SIGINT.
-    Serve(MirrorConfigFile),
-    /// Issue, list and revoke this mirror's API tokens.
+    /// Follow the log and serve the API until SIGTERM or SIGINT.
+    ///
+    /// It serves only witnessed entries.
+    #[command(after_help = "Example:\n  strongroom-mirror run")]
+    Run(MirrorConfigFile),
+    /// Create, list and revoke this mirror's API tokens.
     ///
     /// The mirror can keep running.
     #[command(subcommand)]
-    Token(TokenCommand<MirrorConfigFile>),
-    /// Check the configuration, the credential and the custody server, and suggest fixes.
+    ApiToken(TokenCommand<MirrorConfigFile>),
+    /// Check the configuration, credential and custody server.
     ///
     /// The mirror can keep running.
+    #[command(after_help = "Example:\n  strongroom-mirror check")]
     Check(MirrorConfigFile),
-    /// End a halt that was spurious, or that followed a quorum's rollback. Stop the mirror first.
+    /// End a halt that was spurious, or that followed a rollback.
+    ///
+    /// Stop the mirror first.
+    #[command(after_help = "Example:\n  strongroom-mirror resume")]
     Resume {
         #[command(flatten)]
         config: MirrorConfigFile,
@@ -67,31 +73,35 @@ enum Command {
         #[arg(long, value_name = "NUMBER")]
         accept_rollback: Option<u32>,
     },
-    /// Verify the log into your own PostgreSQL database, and query it there.
+    /// Verify the log into your own PostgreSQL, and query it.
     ///
     /// The exit codes are the same as for strongroom-replay.
     #[command(subcommand)]
     Postgres(PostgresCommand),
-    /// Ask the institution to identify the client behind an account. The request is recorded in the
-    /// log.
+    /// Ask the institution to identify an account's client.
+    ///
+    /// The request is recorded in the log.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror ask-name ACCOUNT_ID --reason \"Case 2026-114\" --server \
+        https://custody.example --token-file regulator.token")]
     AskName(AskName),
 }
 
 impl Command {
-    fn run(self) -> Result<ExitCode> {
+    fn run(self, stdout: &mut CliOutput<'_>) -> Result<ExitCode> {
         match self {
-            Self::Serve(config) => {
+            Self::Run(config) => {
                 let config = config.load()?;
                 config.log.init();
                 wait_for(serve::until_stopped(&config))?;
             }
-            Self::Token(token) => print_line(&format!("{:#}", token.run()?))?,
-            Self::Check(config) => wait_for(check::run(&config.load()?))?,
+            Self::ApiToken(token) => token.run(stdout)?,
+            Self::Check(config) => wait_for(check::run(&config.load()?, stdout))?,
             Self::Resume { config, accept_rollback } => {
-                wait_for(resume::run(&config.load()?, accept_rollback))?;
+                wait_for(resume::run(&config.load()?, accept_rollback, stdout))?;
             }
-            Self::Postgres(command) => return Ok(report(command.run())),
-            Self::AskName(request) => return Ok(report(request.run())),
+            Self::Postgres(command) => return Ok(report(command.run(stdout))),
+            Self::AskName(request) => return Ok(report(request.run(stdout))),
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -111,10 +121,11 @@ fn report(result: Result<(), LogFinding>) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    // Lock only secrets into memory. The caches are large and not secret.
-    harden(Memory::Secrets);
-    Arguments::parse().command.run().unwrap_or_else(|error| {
-        note(&format!("error: {error:#}"));
-        ExitCode::FAILURE
-    })
+    let mut verdict = None;
+    let status = run_main(|Arguments { command, format }, stdout| {
+        stdout.set_format(format);
+        verdict = Some(command.run(stdout)?);
+        Ok(())
+    });
+    verdict.unwrap_or(status)
 }

@@ -4,9 +4,10 @@ use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::AccountId;
 use strongroom_replay::LogFinding;
+use strongroom_terminal::CliOutput;
 use uuid::Uuid;
 
-use crate::{output::write_output, postgres::Login};
+use crate::postgres::Login;
 
 #[derive(Args)]
 pub(crate) struct AskName {
@@ -21,7 +22,7 @@ pub(crate) struct AskName {
 
 impl AskName {
     /// Sends the request, and prints the position of the entry that records it.
-    pub(crate) fn run(&self) -> Result<(), LogFinding> {
+    pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<(), LogFinding> {
         let server = self.login.open()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(LogFinding::unreadable)?;
@@ -33,6 +34,7 @@ impl AskName {
             recorded.map_err(LogFinding::unreadable)?.get("position").and_then(Value::as_u64);
         let position = position
             .ok_or_else(|| LogFinding::unreadable("the server's response has no log position"))?;
-        write_output(format!("The request is entry {position} of the log.\n").as_bytes())
+        let text = format!("The request is entry {position} of the log.");
+        stdout.report(&json!({ "position": position }), text).map_err(LogFinding::unreadable)
     }
 }

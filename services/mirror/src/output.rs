@@ -12,11 +12,6 @@ pub(crate) fn write_output(text: &[u8]) -> Result<(), LogFinding> {
     })
 }
 
-/// Writes a line to standard output.
-pub(crate) fn print_line(text: &str) -> anyhow::Result<()> {
-    Ok(write_output(format!("{text}\n").as_bytes())?)
-}
-
 /// Prints a message for the operator.
 pub(crate) fn note(text: &str) {
     // If stderr is closed, the exit code still reports the outcome.

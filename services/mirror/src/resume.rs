@@ -2,7 +2,7 @@
 //! one that a quorum has rolled back.
 //!
 //! The file `halted` goes last, so after a crash the mirror is still halted, and the command can be
-//! repeated. Nothing that the server sends here is stored: `serve` fetches it again, once witnessed.
+//! repeated. Nothing that the server sends here is stored: `run` fetches it again, once witnessed.
 
 use std::{
     fs::{self, File},
@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::json;
 use strongroom_api::application::outbox;
 use strongroom_chains::verify_next;
 use strongroom_domain::{Command, RecordedEntry, State, governance::LogRolledBack};
@@ -24,30 +25,39 @@ use strongroom_secrets::{
 };
 use strongroom_service::clock;
 use strongroom_store::{PAGE_LIMIT, ReadLog, Record, SqliteLog, copy::append_export};
+use strongroom_terminal::CliOutput;
 use strongroom_webhooks::{Outbox, Webhooks};
 
-use crate::{config::MirrorConfig, data_directory::DataDirectory, output::print_line};
+use crate::{config::MirrorConfig, data_directory::DataDirectory};
 
 const ADVICE: &str = "The mirror stays halted. Keep its data directory as evidence, and treat the \
                       custody server as compromised (docs/operate/mirror.md)";
 
 /// Ends the halt. `accepted` is the number of the rollback that the operator has agreed to.
-pub(crate) async fn run(config: &MirrorConfig, accepted: Option<u32>) -> Result<()> {
+pub(crate) async fn run(
+    config: &MirrorConfig,
+    accepted: Option<u32>,
+    stdout: &mut CliOutput<'_>,
+) -> Result<()> {
     let directory = DataDirectory::open(&config.data)?;
     let _lock = directory.lock()?;
     let Some(reason) = directory.halt_reason()? else {
-        return print_line("The mirror isn't halted, so nothing was changed.");
+        return stdout.report(
+            &json!({ "resumed": false }),
+            "The mirror isn't halted, so nothing was changed.",
+        );
     };
-    print_line(&format!("The mirror has halted: {reason}"))?;
+    stdout.text(&format!("The mirror has halted: {reason}\n"))?;
     let passphrase = read_secret(&config.passphrase_file)?;
     let server = config.upstreams(&passphrase)?.custody;
     let log = directory.open_log()?;
     let shared = shared_length(&log, &server).await?;
     let evidence = if shared == log.head().position.get() {
-        print_line("The custody server serves every entry that the mirror has.")?;
+        stdout.text("The custody server serves every entry that the mirror has.\n")?;
         new_evidence_directory(&directory)?
     } else {
-        let number = review_rollback(&directory, &log, &server, shared).await?;
+        let (number, description) = review_rollback(&directory, &log, &server, shared).await?;
+        stdout.text(&description)?;
         ensure!(
             accepted == Some(number),
             "nothing was changed. Confirm the rollback with its approvers, not through the custody \
@@ -63,7 +73,8 @@ pub(crate) async fn run(config: &MirrorConfig, accepted: Option<u32>) -> Result<
     fs::rename(directory.halted(), evidence.join("halted"))?;
     sync_directory(&evidence)?;
     sync_directory(directory.path())?;
-    print_line(&format!("The halt has ended: start the mirror. Keep {}.", evidence.display()))
+    let text = format!("The halt has ended: start the mirror. Keep {}.", evidence.display());
+    stdout.report(&json!({ "resumed": true, "evidence": evidence }), text)
 }
 
 /// Returns the entry after position `after`, as the server serves it.
@@ -98,7 +109,7 @@ async fn review_rollback(
     log: &SqliteLog,
     server: &Client,
     shared: u64,
-) -> Result<u32> {
+) -> Result<(u32, String)> {
     let (first, last) = (shared.saturating_add(1), log.head().position.get());
     let Some(theirs) = served_after(server, shared).await? else {
         bail!("the custody server has only {shared} of the {last} witnessed entries. {ADVICE}");
@@ -127,17 +138,17 @@ async fn review_rollback(
          {ADVICE}"
     );
     let approvers: Vec<_> = signatures.iter().map(|signature| signature.user.to_string()).collect();
-    print_line(&format!(
+    let description = format!(
         "A quorum has signed rollback {number}, which continues the log from entry {shared}.\n\
          Approvers:  {}\n\
          Abandoned:  the mirror's entries {first} to {last}, written from {kept_until} to {}\n\
          The quorum knew of entries up to {}. Every event and posting that the mirror has published \
-         from the abandoned entries becomes void, and no webhook reports that.",
+         from the abandoned entries becomes void, and no webhook reports that.\n",
         approvers.join(", "),
         state.time,
         rollback.abandoned.position,
-    ))?;
-    Ok(number)
+    );
+    Ok((number, description))
 }
 
 /// Calls `each` with the entries after position `after`, up to position `until`.
@@ -192,7 +203,7 @@ fn new_evidence_directory(directory: &DataDirectory) -> Result<PathBuf> {
 /// Removes the entries after the first `shared`, and everything that was derived from them.
 ///
 /// The log goes last. Once it is deleted, a crash leaves some of the shared entries, so the next run
-/// only ends the halt, and `serve` fetches the rest.
+/// only ends the halt, and `run` fetches the rest.
 async fn truncate(
     directory: &DataDirectory,
     passphrase: &Secret,

@@ -1,4 +1,4 @@
-//! `strongroom-mirror serve`: starts the mirror's components, and stops them in reverse order.
+//! `strongroom-mirror run`: starts the mirror's components, and stops them in reverse order.
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 

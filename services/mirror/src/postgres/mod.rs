@@ -11,20 +11,25 @@ mod schema;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use serde_json::json;
 use strongroom_domain::Digest;
 use strongroom_follower::{Client, Follower, Identity};
 use strongroom_replay::{LogFinding, LogSource};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
+use strongroom_terminal::CliOutput;
 
 use self::{database::Database, records::Records};
-use crate::output::{note, write_output};
+use crate::output::note;
 
 #[derive(Subcommand)]
 pub(crate) enum PostgresCommand {
-    /// Follow the custody server or a mirror until SIGTERM or SIGINT: verify each new entry, and add
-    /// it to the database.
+    /// Verify new entries into the database until stopped.
     ///
-    /// A mirror serves only witnessed entries. The custody server also serves newer ones.
+    /// It follows the custody server or a mirror. A mirror serves only witnessed entries. The
+    /// custody server also serves newer ones.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror postgres follow --server https://custody.example --token-file \
+        auditor.token --genesis SHA256 --database postgres://audit@localhost/custody")]
     Follow {
         #[command(flatten)]
         login: Login,
@@ -32,6 +37,9 @@ pub(crate) enum PostgresCommand {
         log: Log,
     },
     /// Verify an export, and add its new entries to the database.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror postgres read log.jsonl --genesis SHA256 --database \
+        postgres://audit@localhost/custody")]
     Read {
         /// The export: a file, or a directory with segments.
         export: String,
@@ -41,7 +49,12 @@ pub(crate) enum PostgresCommand {
         #[command(flatten)]
         log: Log,
     },
-    /// Run an SQL query and print the result as CSV.
+    /// Run an SQL query, and print the result as CSV.
+    ///
+    /// With --json, it prints one object per row, each on its own line.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror postgres query \"SELECT * FROM status\" --database \
+        postgres://audit@localhost/custody")]
     Query {
         /// The query. A good first one is "SELECT * FROM status".
         sql: String,
@@ -51,7 +64,11 @@ pub(crate) enum PostgresCommand {
         #[command(flatten)]
         place: Connection,
     },
-    /// Print an entry's receipt, which a third party can verify with `strongroom-replay receipt`.
+    /// Print an entry's receipt.
+    ///
+    /// A third party can verify it with `strongroom-replay receipt`.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror postgres receipt 412 --database postgres://audit@localhost/custody")]
     Receipt {
         /// The entry's position, from the `entry` column of any row.
         entry: u64,
@@ -103,7 +120,7 @@ impl Log {
 }
 
 impl PostgresCommand {
-    pub(crate) fn run(self) -> Result<(), LogFinding> {
+    pub(crate) fn run(self, stdout: &mut CliOutput<'_>) -> Result<(), LogFinding> {
         match self {
             Self::Follow { login, log } => {
                 outlive_terminal().map_err(LogFinding::unreadable)?;
@@ -114,20 +131,25 @@ impl PostgresCommand {
                 Err(follower.follow(&server, note))
             }
             Self::Read { export, checkpoint, log } => {
-                let source = LogSource::open(&export, None)?;
+                let source = LogSource::open(&export, None)?.with_progress();
                 let mut follower = log.open()?;
                 let new = follower.read(source, checkpoint.as_deref())?;
                 let size = follower.size();
-                note(&format!("{size} entries are verified, {new} of them are new"));
-                Ok(())
+                let text = format!("{size} entries are verified, {new} of them are new");
+                stdout
+                    .report(&json!({ "entries": size, "new": new }), text)
+                    .map_err(LogFinding::unreadable)
             }
             Self::Query { sql, at, place } => {
-                query::write(&mut Database::reader(&place.database)?, &sql, at)
+                query::write(&mut Database::reader(&place.database)?, &sql, at, stdout.is_json())
             }
             Self::Receipt { entry, place } => {
                 let receipt =
                     receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
-                write_output(receipt.to_string().as_bytes())
+                let receipt = receipt.to_string();
+                stdout
+                    .report(&json!({ "receipt": receipt }), &receipt)
+                    .map_err(LogFinding::unreadable)
             }
         }
     }

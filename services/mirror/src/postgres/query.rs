@@ -19,13 +19,14 @@ pub(crate) fn write(
     database: &mut Database,
     sql: &str,
     position: Option<u64>,
+    is_json: bool,
 ) -> Result<(), LogFinding> {
     let [size, root, until, age, trouble] = database.run(async |db| begin(db, position).await)?;
     note(&format!("{size} entries of the log, root {root}, complete until {until} ({age} ago)"));
     if !trouble.is_empty() {
         note(&format!("NOTHING NEW IS READ: {trouble}"));
     }
-    database.runtime.block_on(copy(&mut database.db, sql))
+    database.runtime.block_on(copy(&mut database.db, sql, is_json))
 }
 
 /// Begins a transaction in which all views reflect the entry at `position`, through the
@@ -40,10 +41,16 @@ async fn begin(db: &mut PgConnection, position: Option<u64>) -> Result<[String; 
     Ok(status.into())
 }
 
-async fn copy(db: &mut PgConnection, sql: &str) -> Result<(), LogFinding> {
+async fn copy(db: &mut PgConnection, sql: &str, is_json: bool) -> Result<(), LogFinding> {
     // The rest goes on a new line, so that a trailing comment in the query can't swallow it.
     let sql = sql.trim_end_matches(|end: char| end == ';' || end.is_whitespace());
-    let copy = format!("COPY ({sql}\n) TO STDOUT (FORMAT csv, HEADER)");
+    let copy = if is_json {
+        // JSON escapes control characters, so with these two as delimiters CSV never quotes it.
+        let format = "FORMAT csv, DELIMITER E'\\x01', QUOTE E'\\x02'";
+        format!("COPY (SELECT to_jsonb(result) FROM ({sql}\n) AS result) TO STDOUT ({format})")
+    } else {
+        format!("COPY ({sql}\n) TO STDOUT (FORMAT csv, HEADER)")
+    };
     let mut rows = db.copy_out_raw(&copy).await.map_err(|error| failed(&error))?;
     while let Some(part) = rows.try_next().await.map_err(|error| failed(&error))? {
         write_output(&part)?;

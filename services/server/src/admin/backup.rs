@@ -21,7 +21,7 @@ use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
     copy::{CopyError, catch_up, check},
 };
-use strongroom_terminal::{CliOutput, read_file, wait_for};
+use strongroom_terminal::{CliOutput, counted, read_file, wait_for};
 
 use crate::{
     admin::{
@@ -44,6 +44,7 @@ const PIN: &str = "pin";
 pub(super) struct BackUpServer {
     /// A new directory, or an earlier backup to update incrementally. It must be writable by the
     /// server's user.
+    #[arg(long = "out", value_name = "DIRECTORY")]
     directory: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
@@ -74,24 +75,26 @@ impl BackUpServer {
                 self.directory.display()
             );
         }
-        let report = wait_for(async {
+        let (added, head) = wait_for(async {
             let mut source =
                 log_backend::audit(&config.log_location(), &config.log_options()).await?;
             // The log's lock also prevents a concurrent backup to the same directory.
             let target = LogLocation::Sqlite(backup.log()).open(&StoreOptions::default()).await?;
             let before = target.head().position.get();
             let state = configured_state(&config, &sealer).await?.export().await?;
-            let head = catch_up(source.as_mut(), target.as_ref(), progress("backed up")).await;
+            let show = progress("Backing up the log", Some(source.head().await?));
+            let head = catch_up(source.as_mut(), target.as_ref(), show).await;
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
             backup_state(&backup, &sealer).await?.mirror(&state).await?;
             for (name, content) in &files {
                 write_durably(&self.directory.join(name), content, IfExists::Replace)?;
             }
-            let added = head.position.get().saturating_sub(before);
-            Ok(json!({ "backup": self.directory, "added": added, "head": head }))
+            Ok((head.position.get().saturating_sub(before), head))
         })?;
         write_durably(&data.last_backup(), b"", IfExists::Replace)?;
-        stdout.json(&report)
+        let (path, count) = (self.directory.display(), counted(added, "entry"));
+        let text = format!("Added {count} to the backup in {path}. Its head is {head}.");
+        stdout.report(&json!({ "backup": self.directory, "added": added, "head": head }), text)
     }
 }
 
@@ -137,7 +140,13 @@ impl RestoreServer {
             add_missing_files(&files, &config.data)?;
             let (tls, _) = DataDirectory::open(&config.data)?.keys_with_sealer(&sealer)?;
             let before = log.head().position.get();
-            recovery::recover(&config, Arc::clone(&log), &tls, progress("recovered")).await?;
+            recovery::recover(
+                &config,
+                Arc::clone(&log),
+                &tls,
+                progress("Recovering the log", None),
+            )
+            .await?;
             Ok(json!({
                 "restored": restored,
                 "recovered": log.head().position.get().saturating_sub(before),
@@ -147,7 +156,7 @@ impl RestoreServer {
             }))
         })?;
         add_missing_files(&pin, &config.data)?;
-        stdout.json(&report)
+        stdout.report_fields(&report)
     }
 
     fn restore_configuration(&self) -> Result<()> {
@@ -170,7 +179,8 @@ async fn restore_log(backup: &DataDirectory, log: &dyn AppendLog) -> Result<u64>
     // Verify the whole backup first, because an appended entry can't be removed.
     check(source.as_mut()).await?;
     let before = log.head().position.get();
-    match catch_up(source.as_mut(), log, progress("restored")).await {
+    let show = progress("Restoring the log", Some(source.head().await?));
+    match catch_up(source.as_mut(), log, show).await {
         Ok(head) => Ok(head.position.get().saturating_sub(before)),
         Err(CopyError::Behind { .. }) => Ok(0),
         Err(error) => Err(error.into()),

@@ -5,18 +5,20 @@ use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
+use strongroom_admin::LogDirectory;
 use strongroom_api::config::Config;
+use strongroom_domain::{Network, WalletId, labels::LabelTarget};
 use strongroom_http::direct_client;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::free_disk_bytes;
-use strongroom_terminal::{CliOutput, wait_for};
+use strongroom_terminal::{Checklist, CliOutput, wait_for};
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
 };
 
 use crate::{
-    admin::{ServerConfigFile, hardening, log},
+    admin::{ServerConfigFile, hardening, token::read_directory},
     check_configuration,
     data_directory::DataDirectory,
 };
@@ -25,6 +27,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many times to poll, once a second, because the server and signers may have just started.
 const MAX_ATTEMPTS: u32 = 20;
 const MIN_FREE_BYTES: u64 = 1 << 30;
+const MAX_NAMED_WALLETS: usize = 10;
 /// Twice the interval of the packaged backup timer.
 const MAX_BACKUP_AGE: Duration = Duration::from_hours(2);
 /// Scanning more blocks than this for deposits takes hours.
@@ -36,60 +39,41 @@ pub(crate) struct ServerCheck {
     config: ServerConfigFile,
 }
 
-/// Prints one line per check and counts the failures.
-struct Checklist<'a, 'b> {
-    stdout: &'a mut CliOutput<'b>,
-    failures: u32,
-}
-
-impl Checklist<'_, '_> {
-    /// Reports a check that must pass for transfers to work.
-    fn require(&mut self, subject: &str, result: Result<String>) -> Result<()> {
-        self.failures += u32::from(result.is_err());
-        self.print(subject, result, "FAILED")
-    }
-
-    /// Reports a check whose failure is only a warning, because transfers still work.
-    fn advise(&mut self, subject: &str, result: Result<String>) -> Result<()> {
-        self.print(subject, result, "warning")
-    }
-
-    fn print(&mut self, subject: &str, result: Result<String>, bad: &str) -> Result<()> {
-        self.stdout.text(&match result {
-            Ok(detail) => format!("ok       {subject}: {detail}\n"),
-            Err(error) => format!("{bad:<8} {subject}: {error:#}\n"),
-        })
-    }
-}
-
 impl ServerCheck {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         // Run this before dropping privileges. The server's user could hijack a child process that
         // runs under its ID, and with it root's terminal.
         let clock = clock();
         let config = self.config.read()?;
-        let mut list = Checklist { stdout, failures: 0 };
-        wait_for(check_all(&config, &mut list))?;
+        let mut list = Checklist::new(stdout);
+        let configuration =
+            check_configuration(&config).map(|()| "the server accepts it".to_owned());
+        list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
+        let directory = read_directory(&config);
+        list.require("log", describe_log(&config, directory.as_ref()))?;
+        let directory = directory.unwrap_or_default();
+        wait_for(check_all(&config, &directory, &mut list))?;
         list.advise("clock", clock)?;
-        for (subject, result) in hardening::checks(&config) {
+        for (subject, result) in hardening::checks(&config, &directory) {
             list.advise(subject, result)?;
         }
-        ensure!(list.failures == 0, "{} checks failed", list.failures);
-        Ok(())
+        list.finish()
     }
 }
 
-async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> {
-    let configuration = check_configuration(config).map(|()| "the server accepts it".to_owned());
-    list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
-    list.require("log", first_entry(config).await)?;
+async fn check_all(
+    config: &Config,
+    directory: &LogDirectory,
+    list: &mut Checklist<'_, '_>,
+) -> Result<()> {
     // A gate responds only to the running server, which opens an alert if it is unreachable.
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
+    list.advise("wallets", wallets_have_nodes(config, directory))?;
     let server = format!("http://{}", config.listen);
     // Waiting is pointless if the server can't start.
-    let attempts = if list.failures == 0 { MAX_ATTEMPTS } else { 1 };
+    let attempts = if list.has_failed() { 1 } else { MAX_ATTEMPTS };
     let metrics = match config.monitor {
         Some(monitor) => Some(metrics_when_ready(monitor, config.signers.len(), attempts).await),
         None => None,
@@ -100,7 +84,8 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
         is_ready.context("unless it is a standby, see `journalctl -u strongroom-server`"),
     )?;
     for signer in &config.signers {
-        list.require(&format!("signer {}", signer.id), listens(&signer.address).await)?;
+        let name = directory.name(LabelTarget::Signer(signer.id));
+        list.require(&format!("signer {name}"), listens(&signer.address).await)?;
     }
     match metrics {
         Some(Ok(metrics)) => {
@@ -113,7 +98,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
             let reason = anyhow!(
                 "`monitor` is not configured: set it so that the server can report which signers it reaches"
             );
-            list.require("signers", Err(reason))?;
+            list.advise("signers", Err(reason))?;
         }
     }
     if let Some(origin) = &config.sign_in.origin {
@@ -125,10 +110,32 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     list.advise("backup", last_backup(&config.data))
 }
 
-async fn first_entry(config: &Config) -> Result<String> {
-    let rows = log::audit_configured(config).await?.raw_after(0, 1).await?;
-    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server genesis apply`");
+fn describe_log(
+    config: &Config,
+    directory: Result<&LogDirectory, &anyhow::Error>,
+) -> Result<String> {
+    let governance = &directory.map_err(|error| anyhow!("{error:#}"))?.governance;
+    ensure!(governance.in_force().is_ok(), "it is empty: run `strongroom-server genesis apply`");
     Ok(format!("{} has the governance configuration", config.log_location()))
+}
+
+/// Checks that each wallet's network has a node, without which it neither receives nor pays.
+fn wallets_have_nodes(config: &Config, directory: &LogDirectory) -> Result<String> {
+    let has_node = |network| config.nodes.iter().any(|node| node.network == network);
+    let name = |(id, network): (&WalletId, &Network)| {
+        format!("{} ({network})", directory.name(LabelTarget::Wallet(*id)))
+    };
+    let wallets = directory.wallets.iter();
+    let stranded: Vec<_> =
+        wallets.clone().filter(|(_, network)| !has_node(**network)).map(name).collect();
+    ensure!(stranded.is_empty(), "no node serves {}: add one under [[nodes]]", stranded.join(", "));
+    Ok(match wallets.len() {
+        0 => "there are none yet".to_owned(),
+        1..=MAX_NAMED_WALLETS => {
+            format!("nodes serve {}", wallets.map(name).collect::<Vec<_>>().join(", "))
+        }
+        count => format!("nodes serve all {count}"),
+    })
 }
 
 async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {
@@ -210,14 +217,14 @@ fn all_reached(metrics: &str, signers: usize) -> Result<String> {
     let reached = total(metrics, "strongroom_signers_reached");
     ensure!(
         reached >= signers && total(metrics, "strongroom_signers_away") == 0,
-        "the server talks to {reached} of {signers}: compare their pins, and see /security"
+        "the server talks to {reached} of {signers}: compare their pins, and run `strongroom status`"
     );
     Ok(format!("the server talks to all {reached}"))
 }
 
 fn no_alerts(metrics: &str) -> Result<String> {
     let alerts = total(metrics, "strongroom_alerts_open");
-    ensure!(alerts == 0, "{alerts} are open: see /security");
+    ensure!(alerts == 0, "{alerts} are open: run `strongroom status`");
     Ok("none is open".to_owned())
 }
 
@@ -252,7 +259,7 @@ fn free_space(data: &Path) -> Result<String> {
 
 fn last_backup(data: &Path) -> Result<String> {
     let Ok(file) = fs::metadata(DataDirectory::open(data)?.last_backup()) else {
-        bail!("there is none yet: run `strongroom-server backup DIRECTORY`");
+        bail!("there is none yet: run `strongroom-server backup --out DIRECTORY`");
     };
     let age = file.modified()?.elapsed().unwrap_or_default();
     let detail = format!("the last one is {} minutes old", age.as_secs() / 60);

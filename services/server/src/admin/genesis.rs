@@ -26,7 +26,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::{Position, Record};
-use strongroom_terminal::{CliOutput, read_json, read_text, wait_for};
+use strongroom_terminal::{CliOutput, Table, read_json, read_text, wait_for};
 
 use crate::{
     admin::{
@@ -39,18 +39,22 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Validate governance.toml and its policy, and write the draft for approvers to sign.
+    /// Validate governance.toml, and write the draft to sign.
     ///
     /// Prints the IDs of the users and signers.
+    #[command(after_help = "Example:\n  strongroom-server genesis draft")]
     Draft(Draft),
-    /// Print the text that each approver signs, and the fingerprints of all enrollment files.
+    /// Print the genesis message and all fingerprints.
+    #[command(after_help = "Example:\n  strongroom-server genesis show draft.json")]
     Show {
         /// The draft file.
         draft: PathBuf,
     },
-    /// Initialize the log with the signed governance configuration.
+    /// Initialize the log with the signed draft.
     ///
-    /// Prints the value that each signer must pin.
+    /// Prints the pin that each signer must trust.
+    #[command(after_help = "Example:\n  \
+        strongroom-server genesis apply anna.signature ben.signature cleo.signature")]
     Apply(Apply),
 }
 
@@ -80,7 +84,7 @@ impl GenesisCommand {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(stdout),
-            Self::Show { draft } => stdout.text(&read_json::<DraftFile>(draft)?.text()),
+            Self::Show { draft } => read_json::<DraftFile>(draft)?.show(stdout),
             Self::Apply(apply) => apply.run(stdout),
         }
     }
@@ -99,12 +103,23 @@ impl Draft {
         let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
         let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        stdout.json(&json!({
+        let mut table = Table::new(&["KIND", "NAME", "ID"]);
+        for (name, id) in &drafted.users {
+            table.row(["user".to_owned(), name.clone(), id.to_string()]);
+        }
+        for (name, id) in &drafted.signers {
+            table.row(["signer".to_owned(), name.to_string(), id.to_string()]);
+        }
+        let draft = self.out.display();
+        let text =
+            format!("{table}\nWrote {draft}. Each approver runs: strongroom genesis sign {draft}");
+        let result = json!({
             "draft": self.out,
             "log": file.governance.log,
             "users": drafted.users,
             "signers": drafted.signers,
-        }))
+        });
+        stdout.report(&result, text)
     }
 }
 
@@ -125,7 +140,10 @@ impl Apply {
         // Write the pin last, because systemd starts the server when this file appears.
         let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
         write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), IfExists::Replace)?;
-        stdout.json(&json!({ "genesis": genesis, "pin": pin }))
+        let text = format!(
+            "The genesis hash is {genesis}.\nOn each signer, run: strongroom-signer trust {pin}"
+        );
+        stdout.report(&json!({ "genesis": genesis, "pin": pin }), text)
     }
 }
 

@@ -88,10 +88,10 @@ struct WitnessingSpec {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct UserSpec {
-    /// A name that is unique in this file. The log contains only the user's ID. The console shows
-    /// the name if the user has an `enrollment_file`.
+    /// A name that is unique in this file. The log contains only the user's ID. The console and the
+    /// CLI show the name.
     name: String,
-    /// The path of the enrollment file that `strongroom approver new` wrote. It supplies the user's
+    /// The path of the enrollment file that `strongroom user init` wrote. It supplies the user's
     /// ID, approval key and invitation, so it can't be combined with `id` or `invitation`. Default:
     /// none.
     enrollment_file: Option<PathBuf>,
@@ -106,11 +106,11 @@ struct UserSpec {
     /// `{ p256 = { key = "HEX" } }`. Default: `[]`.
     #[serde(default)]
     approval_keys: Vec<KeySpec>,
-    /// The paths of key directories that `strongroom key new` created. Their public keys are added
+    /// The paths of key directories that `strongroom approval-key create` created. Their public keys are added
     /// to `approval_keys`. Default: `[]`.
     #[serde(default)]
     approval_key_files: Vec<PathBuf>,
-    /// The invitation hash that `strongroom invite` printed, which lets the user enroll in the
+    /// The invitation hash that `strongroom user invite` printed, which lets the user enroll in the
     /// console. Default: the invitation in `enrollment_file`, or else none.
     invitation: Option<Digest>,
     /// Whether this user is an auto-approver rather than a human. Default: `false`.
@@ -211,7 +211,7 @@ pub(crate) struct GovernanceDraft {
     pub(crate) users: BTreeMap<String, UserId>,
     /// Each signer's ID, by the name in its enrollment file.
     pub(crate) signers: BTreeMap<Label, SignerId>,
-    /// The names of the users who have an enrollment file, for display in the console.
+    /// The users' names, for display.
     pub(crate) user_names: UserNames,
 }
 
@@ -228,9 +228,8 @@ impl GovernanceSpec {
         let mut user_names = UserNames::new();
         for spec in self.users {
             let name = spec.name.clone();
-            let has_enrollment_file = spec.enrollment_file.is_some();
             let user = spec.read(base)?;
-            if has_enrollment_file && let Ok(label) = Label::try_from(name.clone()) {
+            if let Ok(label) = Label::try_from(name.clone()) {
                 user_names.insert(user.id, label);
             }
             let is_new = user_ids.insert(name.clone(), user.id).is_none();

@@ -4,10 +4,16 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use strongroom_admin::days_from_now;
-use strongroom_api::{access::ApiTokens, config::Config};
+use strongroom_admin::{LogDirectory, days_from_now, user_name};
+use strongroom_api::{
+    access::ApiTokens,
+    config::Config,
+    names::{self, UserNames},
+};
 use strongroom_domain::{
+    approval_key::ApprovalKey,
     freeze::HaltKeys,
+    governance::{Role, User},
     policy::{FindingKind, lint, lint_observers},
     reason::ReasonRenderer,
 };
@@ -16,21 +22,27 @@ use strongroom_secrets::confidential_url;
 use strongroom_service::clock;
 use strongroom_terminal::wait_for;
 
-use crate::admin::{log::server_state, token::read_governance};
+use crate::admin::log::server_state;
 
 /// With a longer reconciliation interval, a theft could go unnoticed for more than a day.
 const MAX_COMPARISON_INTERVAL_S: u64 = 86_400;
+const MAX_POLICY_WARNINGS: usize = 5;
 /// How many days before an API token expires the warning starts.
 const EXPIRY_NOTICE_DAYS: u16 = 30;
 
 /// Returns the subject and result of each check. An error is a warning that includes the fix.
-pub(crate) fn checks(config: &Config) -> Vec<(&'static str, Result<String>)> {
+pub(crate) fn checks(
+    config: &Config,
+    directory: &LogDirectory,
+) -> Vec<(&'static str, Result<String>)> {
+    let names = wait_for(async { Ok(names::read(&server_state(config).await?).await?) });
+    let names = names.unwrap_or_default();
     vec![
         ("reconciliation", reconciliation(config)),
-        ("policy", policy(config)),
-        ("emergency halt", emergency_halt(config)),
+        ("policy", policy(directory)),
+        ("emergency halt", emergency_halt(directory, &names)),
         ("passphrase", passphrase(&config.passphrase_file, &config.data)),
-        ("API tokens", wait_for(tokens(config))),
+        ("API tokens", wait_for(tokens(config, &names))),
         ("node connections", node_connections(&config.nodes)),
         ("alerts", alerts(config)),
         ("controls", controls(config)),
@@ -45,18 +57,23 @@ fn reconciliation(config: &Config) -> Result<String> {
 }
 
 /// Reports missing observers and any other holes in the active policy.
-fn policy(config: &Config) -> Result<String> {
-    let governance = read_governance(config)?;
-    let governance = governance.in_force()?;
+fn policy(directory: &LogDirectory) -> Result<String> {
+    let governance = directory.governance.in_force()?;
     let to_enroll = governance.observers_to_enroll();
     // With too few observers, a warning about their lack of redundancy would only be noise.
     let enrolled = (to_enroll == 0).then(|| governance.observers().count());
     let mut findings = lint_observers(&governance.policy, enrolled);
     findings.extend(lint(&governance.policy, &governance.groups()));
-    let renderer = ReasonRenderer::default().with_tokens(&governance.policy.tokens);
+    let renderer = ReasonRenderer::default()
+        .with_tokens(&governance.policy.tokens)
+        .with_labels(&directory.labels);
     let holes = findings.iter().filter(|finding| finding.kind == FindingKind::Hole);
     let mut warnings: Vec<_> =
         holes.map(|hole| format!("{}: {}", hole.rule, renderer.message(&hole.reason))).collect();
+    if warnings.len() > MAX_POLICY_WARNINGS {
+        let more = warnings.split_off(MAX_POLICY_WARNINGS).len();
+        warnings.push(format!("and {more} more, which `strongroom policy lint` lists"));
+    }
     if to_enroll > 0 {
         warnings.push(format!(
             "deposits wait for observers: enroll {to_enroll} more (docs/operate/observers.md)"
@@ -65,13 +82,19 @@ fn policy(config: &Config) -> Result<String> {
     unless_warnings(&warnings, "every public network requires an observer")
 }
 
-fn emergency_halt(config: &Config) -> Result<String> {
+fn emergency_halt(directory: &LogDirectory, names: &UserNames) -> Result<String> {
+    let governance = directory.governance.in_force()?;
     ensure!(
-        !HaltKeys::new(read_governance(config)?.in_force()?).is_empty(),
+        !HaltKeys::new(governance).is_empty(),
         "no one can halt the signers without this server: enroll an Ed25519 or P-256 approval key \
          for a security officer (docs/operate/incident.md)"
     );
-    Ok("a security officer has a key for it".to_owned())
+    let can_halt = |user: &&User| {
+        let is_passkey = |key: &ApprovalKey| matches!(key, ApprovalKey::WebAuthn { .. });
+        user.roles.contains(&Role::Officer) && !user.approval_keys.iter().all(is_passkey)
+    };
+    let officers = governance.users.values().filter(can_halt).map(|user| user_name(names, user.id));
+    Ok(format!("it can be signed by {}", officers.collect::<Vec<_>>().join(", ")))
 }
 
 fn passphrase(file: &Path, data: &Path) -> Result<String> {
@@ -88,7 +111,7 @@ fn passphrase(file: &Path, data: &Path) -> Result<String> {
     Ok("it is on another file system than the server's keys".to_owned())
 }
 
-async fn tokens(config: &Config) -> Result<String> {
+async fn tokens(config: &Config, names: &UserNames) -> Result<String> {
     let now = clock::now();
     let mut warnings = Vec::new();
     for listed in ApiTokens(server_state(config).await?).list().await? {
@@ -102,8 +125,9 @@ async fn tokens(config: &Config) -> Result<String> {
             Some(_) => continue,
         };
         warnings.push(format!(
-            "{} {problem}: replace it with `strongroom-server token issue`, and revoke it",
-            listed.token
+            "{} of {} {problem}: replace it with `strongroom-server api-token create`, and revoke it",
+            listed.token,
+            user_name(names, listed.record.grant.user)
         ));
     }
     unless_warnings(&warnings, "all expire, but none soon")
@@ -150,5 +174,5 @@ fn unless_warnings(warnings: &[String], detail: &str) -> Result<String> {
     if warnings.is_empty() {
         return Ok(detail.to_owned());
     }
-    Err(anyhow!(warnings.join("\n         ")))
+    Err(anyhow!(warnings.join("\n")))
 }

@@ -1,4 +1,4 @@
-//! `strongroom-server identity`: rotates the server's keys or passphrase while keeping its log. The
+//! `strongroom-server keys`: rotates the server's keys or passphrase while keeping its log. The
 //! procedure after a breach is in docs/operate/server-compromise.md.
 
 use std::path::{Path, PathBuf};
@@ -9,35 +9,40 @@ use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_domain::Digest;
 use strongroom_secrets::{KeySource, Reseal, read_new_passphrase, read_secret};
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, counted};
 
 use crate::{admin::config_file::ServerConfigFile, data_directory::DataDirectory};
 
 #[derive(Subcommand)]
-pub(crate) enum IdentityCommand {
+pub(crate) enum KeysCommand {
     /// Generate new log keys and a new TLS key.
     ///
-    /// The server uses the new TLS key from its next start, so signers must pin it first. It uses
-    /// the new log keys once a quorum has approved them.
-    Renew(ServerConfigFile),
+    /// The server uses the new TLS key from its next start, so signers must trust it first. It uses
+    /// the new log keys once a quorum has approved them: see `strongroom governance set-log-keys`.
+    #[command(after_help = "Example:\n  strongroom-server keys rotate")]
+    Rotate(ServerConfigFile),
     /// Re-encrypt the server's keys with a new passphrase.
     ///
     /// Stop the server first. Existing API tokens, sessions and sign-in passkeys become unreadable:
     /// see docs/operate/server-compromise.md.
+    #[command(after_help = "Example:\n  \
+        strongroom-server keys reseal --new-passphrase-file /run/strongroom/passphrase")]
     Reseal {
         /// File with the new passphrase. Its mode must be 0600.
         #[arg(long, value_name = "FILE")]
-        to: PathBuf,
+        new_passphrase_file: PathBuf,
         #[command(flatten)]
         server: ServerConfigFile,
     },
 }
 
-impl IdentityCommand {
+impl KeysCommand {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Renew(server) => renew(&server.read()?, stdout),
-            Self::Reseal { to, server } => reseal(&server.read()?, to, stdout),
+            Self::Rotate(server) => renew(&server.read()?, stdout),
+            Self::Reseal { new_passphrase_file, server } => {
+                reseal(&server.read()?, new_passphrase_file, stdout)
+            }
         }
     }
 }
@@ -47,7 +52,7 @@ impl IdentityCommand {
 fn renew(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;
-    stdout.json(&json!({
+    stdout.report_fields(&json!({
         "log_key": identity.log_key,
         "log_key_ml_dsa_44_sha256": Digest::sha256(identity.log_key_ml_dsa_44.as_slice()),
         "tls_public_key": identity.tls_public_key,
@@ -59,5 +64,9 @@ fn reseal(config: &Config, new_passphrase_file: &Path, stdout: &mut CliOutput<'_
     let old_key = KeySource::passphrase(&read_secret(&config.passphrase_file)?);
     let new_key = KeySource::passphrase(&read_new_passphrase(new_passphrase_file)?);
     let files = Reseal::begin(&config.data, &old_key, &new_key)?.finish()?;
-    stdout.json(&json!({ "files": files }))
+    let text = format!(
+        "Re-encrypted {}. Now set `passphrase_file` to the new file.",
+        counted(files, "file")
+    );
+    stdout.report(&json!({ "files": files }), text)
 }

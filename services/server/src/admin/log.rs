@@ -11,7 +11,7 @@ use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, PAGE_LIMIT, RawLog, RawRow, StoreOptions,
 };
-use strongroom_terminal::wait_for;
+use strongroom_terminal::{ProgressMeter, wait_for};
 
 use crate::{data_directory::DataDirectory, log_backend};
 
@@ -53,23 +53,26 @@ pub(super) fn options(password_file: Option<&PathBuf>) -> StoreOptions {
     StoreOptions { password_file: password_file.cloned(), ..StoreOptions::default() }
 }
 
-/// Calls `each` with every entry of the server's log, without verifying it.
-pub(super) fn each_row(config: &Config, mut each: impl FnMut(&RawRow) -> Result<()>) -> Result<()> {
+/// Calls `each` with every entry of the server's log, without verifying it. `action` titles the
+/// progress bar.
+pub(super) fn each_row(
+    config: &Config,
+    action: &'static str,
+    mut each: impl FnMut(&RawRow) -> Result<()>,
+) -> Result<()> {
     wait_for(async {
         let mut log = audit_configured(config).await?;
+        let total = log.head().await?.position.get();
+        let progress = ProgressMeter::start(action, "entries", Some(total));
         let mut stored_position = 0;
         loop {
             let page = log.raw_after(stored_position, PAGE_LIMIT).await?;
             let Some(last) = page.last() else { return Ok(()) };
             stored_position = last.stored_position;
             page.iter().try_for_each(&mut each)?;
+            progress.advance(page.len() as u64);
         }
     })
-}
-
-/// Verifies the log and returns its final state.
-pub(super) fn state(config: &Config) -> Result<State> {
-    walk(config, |_, _, _| Ok(())).map(|verified| verified.state().clone())
 }
 
 /// Verifies the log, calling `each` with the prior state, the entry and its actor for every entry.
@@ -78,7 +81,7 @@ pub(super) fn walk(
     mut each: impl FnMut(&State, &RecordedEntry, &str) -> Result<()>,
 ) -> Result<VerifiedState> {
     let mut verifier = LogVerifier::default();
-    each_row(config, |row| {
+    each_row(config, "Verifying the log", |row| {
         let wrong = |error| anyhow!("entry {} of the log is invalid: {error}", row.stored_position);
         let (_, result) =
             verifier.extend_with(&row.entry, &row.payload, &mut each).map_err(wrong)?;

@@ -4,15 +4,14 @@ use std::{io::BufWriter, path::PathBuf, sync::Arc};
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use strongroom_eventlog::export::ExportWriter;
+use strongroom_eventlog::{Head, export::ExportWriter};
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
     ExportFile, LogLocation, Position,
     copy::{check, copy},
 };
-use strongroom_terminal::{CliOutput, wait_for};
+use strongroom_terminal::{CliOutput, ProgressMeter, counted, wait_for};
 
 use crate::{
     admin::{ServerConfigFile, config_file::OutputFile, log, rollback::RollbackCommand},
@@ -22,13 +21,26 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(crate) enum LogCommand {
-    /// Copy a log to another backend and verify the copy. An interrupted copy is resumed.
-    Copy(CopyLog),
-    /// Export the log to a file for `strongroom-replay`. The server can keep running.
+    /// Copy a log to another backend, and verify the copy.
+    ///
+    /// An interrupted copy is resumed.
+    #[command(after_help = "Example:\n  \
+        strongroom-server log migrate --from /var/lib/strongroom/log.db --to \
+        postgres://strongroom@db/custody")]
+    Migrate(CopyLog),
+    /// Export the log to a file for `strongroom-replay`.
+    ///
+    /// The server can keep running.
+    #[command(after_help = "Example:\n  strongroom-server log export --out log.jsonl")]
     Export(Export),
-    /// Recover missing entries from the signers. Stop the server first.
+    /// Recover missing entries from the signers.
+    ///
+    /// Stop the server first.
+    #[command(after_help = "Example:\n  strongroom-server log recover")]
     Recover(Recover),
-    /// Roll the log back when all copies of its latest entries are lost. Requires a quorum.
+    /// Roll the log back after its latest entries were lost.
+    ///
+    /// This is only for when all copies are lost, and requires a quorum.
     #[command(subcommand)]
     Rollback(RollbackCommand),
 }
@@ -36,7 +48,7 @@ pub(crate) enum LogCommand {
 impl LogCommand {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Copy(copy) => copy.run(stdout),
+            Self::Migrate(copy) => copy.run(stdout),
             Self::Export(export) => export.run(stdout),
             Self::Recover(recover) => recover.run(stdout),
             Self::Rollback(rollback) => rollback.run(stdout),
@@ -44,14 +56,11 @@ impl LogCommand {
     }
 }
 
-/// Returns a callback that updates an entry counter, which is shown if standard error is a
-/// terminal. The counter disappears when the callback is dropped.
-pub(super) fn progress(action: &'static str) -> impl Fn(Position) {
-    let bar = ProgressBar::new_spinner().with_message(action);
-    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {pos} ({per_sec})") {
-        bar.set_style(style);
-    }
-    move |position| bar.set_position(position.get())
+/// Returns a callback that reports the position of the last copied entry. The bar disappears when
+/// the callback is dropped.
+pub(super) fn progress(action: &'static str, last: Option<Head>) -> impl Fn(Position) {
+    let meter = ProgressMeter::start(action, "entries", last.map(|head| head.position.get()));
+    move |position| meter.set_position(position.get())
 }
 
 #[derive(Args)]
@@ -88,14 +97,20 @@ impl CopyLog {
             let mut source = log_backend::audit(&source_location, &source_options).await?;
             check(source.as_mut()).await?;
             let target = log_backend::open(&target_location, &target_options).await?;
-            Ok(copy(source.as_mut(), target.as_ref(), progress("copied")).await?)
+            let show = progress("Copying the log", Some(source.head().await?));
+            Ok(copy(source.as_mut(), target.as_ref(), show).await?)
         })?;
-        stdout.json(&json!({
+        let result = json!({
             "copied": copied.entries,
             "responses": copied.outcomes,
             "head": copied.head,
             "tree": copied.tree,
-        }))
+        });
+        let (count, head) = (counted(copied.entries, "entry"), copied.head);
+        stdout.report(
+            &result,
+            format_args!("Copied {count}, and verified the copy. Its head is {head}."),
+        )
     }
 }
 
@@ -105,24 +120,22 @@ pub(crate) struct Export {
     config: ServerConfigFile,
     /// The file to create.
     #[arg(long, value_name = "FILE")]
-    to: PathBuf,
+    out: PathBuf,
 }
 
 impl Export {
     pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let out = OutputFile::create(&self.to)?;
+        let out = OutputFile::create(&self.out)?;
         let mut writer = ExportWriter::new(BufWriter::new(out.file()));
-        let show_progress = progress("exported");
         let mut entries = Position::START;
-        log::each_row(&self.config.read()?, |row| {
+        log::each_row(&self.config.read()?, "Exporting the log", |row| {
             entries = entries.next().unwrap_or(Position::LAST);
-            show_progress(entries);
             Ok(writer.write(&row.entry, &row.payload)?)
         })?;
-        drop(show_progress);
         writer.finish()?;
         out.finish()?;
-        stdout.json(&json!({ "export": self.to, "entries": entries }))
+        let text = format!("Exported {} to {}.", counted(entries, "entry"), self.out.display());
+        stdout.report(&json!({ "export": self.out, "entries": entries }), text)
     }
 }
 
@@ -147,7 +160,7 @@ impl Recover {
         let report = wait_for(async {
             let log = log_backend::open(&config.log_location(), &config.log_options()).await?;
             let before = log.head().position.get();
-            let show = progress("recovered");
+            let show = progress("Recovering the log", None);
             if let Some(file) = &self.from {
                 copy(&mut ExportFile::open(file)?, log.as_ref(), show).await?;
             } else {
@@ -158,6 +171,6 @@ impl Recover {
             let recovered = head.position.get().saturating_sub(before);
             Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_RESPONSES }))
         })?;
-        stdout.json(&report)
+        stdout.report_fields(&report)
     }
 }

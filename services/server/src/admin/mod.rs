@@ -33,73 +33,91 @@ use strongroom_api::names::{self, Contact, Contacts};
 use strongroom_cli::log_warnings;
 use strongroom_domain::{UserId, policy::Label};
 use strongroom_store::OpenError;
-use strongroom_terminal::{CliOutput, explain_refusal, read_json, wait_for};
+use strongroom_terminal::{
+    CliOutput, EXIT_CODES, OutputFormat, counted, explain_refusal, read_json, wait_for,
+};
 
 use config_file::ServerConfigFile;
 
 /// Run and administer the Strongroom custody server.
 #[derive(Parser)]
 #[command(name = "strongroom-server", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(after_help = format!("Examples:\n  strongroom-server check\n  strongroom-server run\n\n{EXIT_CODES}"))]
 pub struct ServerArguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    format: OutputFormat,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Generate the configuration, governance, policy and keys for a new server.
-    Setup(setup::ServerSetup),
-    /// Check the configuration, database, nodes and signers.
-    Check(check::ServerCheck),
-    /// Store users' display names and email addresses.
+    /// Generate the configuration and keys for a new server.
     ///
-    /// The log itself contains only their IDs.
+    /// It also writes a governance configuration and a policy for you to review.
+    #[command(after_help = "Example:\n  \
+        strongroom-server init enrollments --node bitcoin-signet=http://127.0.0.1:38332")]
+    Init(setup::ServerSetup),
+    /// Run the server until SIGTERM or SIGINT.
+    #[command(after_help = "Example:\n  strongroom-server run")]
+    Run(ServerConfigFile),
+    /// Check the configuration, database, nodes and signers.
+    #[command(after_help = "Example:\n  strongroom-server check")]
+    Check(check::ServerCheck),
+    /// Import users' display names and email addresses.
+    ///
+    /// The log itself contains only their IDs. To change one user, run `strongroom user
+    /// set-contact`.
+    #[command(after_help = "Example:\n  strongroom-server names names.json")]
     Names(StoreNames),
     /// Draft and record the log's genesis entry.
     #[command(subcommand)]
     Genesis(genesis::GenesisCommand),
-    /// Copy, export, recover or roll back the log.
+    /// Migrate, export, recover or roll back the log.
     ///
     /// Stop the server first, except for `export`.
     #[command(subcommand)]
     Log(log_command::LogCommand),
-    /// Replace the server's keys or passphrase, for example after a breach.
+    /// Replace the server's keys or passphrase after a breach.
     #[command(subcommand)]
-    Identity(keys::IdentityCommand),
+    Keys(keys::KeysCommand),
     /// Back up the log, state, keys and configuration.
     ///
     /// The server can keep running.
+    #[command(after_help = "Example:\n  strongroom-server backup --out /var/backups/strongroom")]
     Backup(backup::BackUpServer),
     /// Restore the server from a backup.
     ///
     /// Entries newer than the backup are recovered from the signers. Existing data is never
     /// overwritten.
+    #[command(after_help = "Example:\n  strongroom-server restore /var/backups/strongroom")]
     Restore(backup::RestoreServer),
     /// Rescan a network's past blocks for deposits.
     ///
-    /// No deposit is credited twice. The server can keep running.
+    /// The running server does the work, and credits no deposit twice. Interrupting this command
+    /// doesn't stop it.
+    #[command(after_help = "Example:\n  strongroom-server rescan bitcoin --from 900000")]
     Rescan(rescan::Rescan),
-    /// Issue, list and revoke API tokens.
+    /// Create, list and revoke API tokens.
     ///
     /// The server can keep running.
     #[command(subcommand)]
-    Token(TokenCommand<ServerConfigFile>),
+    ApiToken(TokenCommand<ServerConfigFile>),
     /// Export proofs of reserves, optionally with hidden totals.
     #[command(subcommand)]
     Reserves(reserves::ReservesCommand),
     /// Generate evidence reports for auditors.
     #[command(subcommand)]
     Report(report::ReportCommand),
-    /// Show the active policy, or lint and backtest a new one.
+    /// Backtest a policy against the log.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// Run the server until SIGTERM or SIGINT.
-    Serve(ServerConfigFile),
 }
 
 impl ServerArguments {
     /// Runs the command. An error's message is written for the administrator.
     pub fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        stdout.set_format(self.format);
         if matches!(self.command, Command::Log(_) | Command::Restore(_)) {
             log_warnings();
         }
@@ -116,20 +134,20 @@ impl ServerArguments {
 impl Command {
     fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Setup(setup) => setup.run(stdout),
+            Self::Init(setup) => setup.run(stdout),
             Self::Check(check) => check.run(stdout),
             Self::Names(names) => names.run(stdout),
             Self::Genesis(genesis) => genesis.run(stdout),
             Self::Log(command) => command.run(stdout),
-            Self::Identity(identity) => identity.run(stdout),
+            Self::Keys(keys) => keys.run(stdout),
             Self::Backup(backup) => backup.run(stdout),
             Self::Restore(restore) => restore.run(stdout),
             Self::Rescan(rescan) => rescan.run(stdout),
-            Self::Token(token) => stdout.json(&token.run()?),
+            Self::ApiToken(token) => token.run(stdout),
             Self::Reserves(reserves) => reserves.run(stdout),
             Self::Report(report) => report.run(stdout),
             Self::Policy(policy) => policy.run(stdout),
-            Self::Serve(config) => serve(&config),
+            Self::Run(config) => serve(&config),
         }
     }
 }
@@ -172,7 +190,10 @@ impl StoreNames {
             names::change(&state, replace).await?;
             anyhow::Ok(())
         })?;
-        stdout.json(&json!({ "names": users.len() }))
+        stdout.report(
+            &json!({ "names": users.len() }),
+            format_args!("Stored {}.", counted(users.len(), "name")),
+        )
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use strongroom_api::config::Config;
 use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{Timestamp, approval_message};
 use strongroom_projections::evidence::{
@@ -17,19 +18,23 @@ use strongroom_projections::evidence::{
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, counted};
 
 use crate::admin::{ServerConfigFile, config_file::check_output_directory, log::walk};
 
 #[derive(Subcommand)]
 pub(crate) enum ReportCommand {
-    /// Validate the control definitions.
+    /// Validate the definitions of audit controls.
+    #[command(after_help = "Example:\n  \
+        strongroom-server report lint --controls /etc/strongroom/controls")]
     Lint {
-        /// The directory of control definitions.
-        #[arg(long, default_value = "packaging/controls")]
-        controls: PathBuf,
+        /// The directory of control definitions. Default: the standard controls.
+        #[arg(long, value_name = "DIRECTORY")]
+        controls: Option<PathBuf>,
     },
-    /// Write a report as JSON and as a printable page, and sign it.
+    /// Write a signed report, as JSON and as a printable page.
+    #[command(after_help = "Example:\n  \
+        strongroom-server report export --from 2026-01-01 --to 2026-04-01 --out /var/tmp/q1")]
     Export(ReportExport),
 }
 
@@ -44,9 +49,10 @@ pub(crate) struct ReportExport {
     /// Include only this standard's controls: soc2, iso27001, fips140, gdpr or aml.
     #[arg(long)]
     standard: Option<Standard>,
-    /// The directory of control definitions.
-    #[arg(long, default_value = "packaging/controls")]
-    controls: PathBuf,
+    /// The directory of control definitions. Default: the one in the server's configuration, or else
+    /// the standard controls.
+    #[arg(long, value_name = "DIRECTORY")]
+    controls: Option<PathBuf>,
     /// The seed for selecting samples. Default: the log's root hash at the end of the period.
     #[arg(long)]
     seed: Option<String>,
@@ -64,12 +70,12 @@ impl ReportCommand {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Lint { controls } => {
-                let (controls, errors) = read_controls(Some(controls));
-                for error in &errors {
-                    stdout.text(&format!("{error}\n"))?;
-                }
-                stdout.text(&format!("{} controls are well formed\n", controls.len()))?;
-                ensure!(errors.is_empty(), "{} controls are invalid", errors.len());
+                let (controls, errors) = read_controls(controls.as_deref());
+                let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
+                ensure!(errors.is_empty(), "{}", errors.join("\n"));
+                let text =
+                    format!("Checked {}, and found no errors.", counted(controls.len(), "control"));
+                stdout.report(&json!({ "controls": controls.len() }), text)?;
                 Ok(())
             }
             Self::Export(export) => export.run(stdout),
@@ -84,7 +90,9 @@ impl ReportExport {
                 "--from must be before --to, and --to must not be in the future",
             ));
         }
-        let (controls, errors) = read_controls(Some(&self.controls));
+        let configured = || Some(Config::read(&self.config.config).ok()?.controls?.directory);
+        let (controls, errors) =
+            read_controls(self.controls.clone().or_else(configured).as_deref());
         if let Some(error) = errors.first() {
             return Err(not_written(error));
         }
@@ -103,7 +111,8 @@ impl ReportExport {
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;
-        stdout.json(&json!({ "directory": self.out, "sha256": digest }))
+        let text = format!("Wrote the report to {}. Its SHA-256 is {digest}.", self.out.display());
+        stdout.report(&json!({ "directory": self.out, "sha256": digest }), text)
     }
 }
 

@@ -1,14 +1,22 @@
 //! `strongroom-server rescan`: makes the server rescan past blocks for deposits. The server can
 //! keep running.
 
-use anyhow::{Context as _, Result, ensure};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::scan_cursors::ScanCursors;
+use strongroom_commands::deposits::CursorStore as _;
 use strongroom_domain::Network;
-use strongroom_terminal::{CliOutput, wait_for};
+use strongroom_terminal::{CliOutput, Failure, FailureKind, ProgressMeter, wait_for};
+use tokio::time::{sleep, timeout};
 
 use crate::admin::{ServerConfigFile, log};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A running server looks for requests every five seconds.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Args)]
 pub(crate) struct Rescan {
@@ -20,6 +28,9 @@ pub(crate) struct Rescan {
     /// pruned node must still have this block.
     #[arg(long, value_name = "HEIGHT")]
     from: u64,
+    /// Return as soon as the rescan is requested.
+    #[arg(long)]
+    no_wait: bool,
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -40,8 +51,47 @@ impl Rescan {
         );
         wait_for(async {
             let cursors = ScanCursors(log::server_state(&config).await?);
+            let last = scanned_height(&cursors, network).await?.unwrap_or(from).max(from);
             cursors.request_rescan(network, from).await?;
-            stdout.json(&json!({ "network": network, "rescan_from": from }))
+            let text = if self.no_wait {
+                format!("The server will rescan {network} from block {from}.")
+            } else {
+                follow(&cursors, network, from, last).await?;
+                format!("The server has rescanned {network} from block {from} to {last}.")
+            };
+            stdout.report(&json!({ "network": network, "rescan_from": from }), text)
         })
+    }
+}
+
+/// Returns the last block that the server has scanned, according to its saved cursor.
+async fn scanned_height(cursors: &ScanCursors, network: Network) -> Result<Option<u64>> {
+    let cursor = cursors.load(network).await.map_err(|error| anyhow!("{error}"))?;
+    Ok(cursor.and_then(|cursor| Some(cursor.blocks.last()?.height)))
+}
+
+/// Waits until the server has taken the request, and is back at the block `last`.
+async fn follow(cursors: &ScanCursors, network: Network, from: u64, last: u64) -> Result<()> {
+    let started = timeout(START_TIMEOUT, async {
+        // The server saves the rewound cursor before it removes the request.
+        while cursors.requested_rescan(network).await.map_err(|error| anyhow!("{error}"))?.is_some()
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+        anyhow::Ok(())
+    });
+    started.await.map_err(|_| {
+        let message =
+            "the server hasn't started the rescan. It will once it runs and reaches its node";
+        Failure::error(FailureKind::Unreachable, message)
+    })??;
+    let progress = ProgressMeter::start("Rescanning", "blocks", Some(last.saturating_sub(from)));
+    loop {
+        let scanned = scanned_height(cursors, network).await?;
+        if scanned.is_some_and(|height| height >= last) {
+            return Ok(());
+        }
+        progress.set_position(scanned.unwrap_or(0).saturating_sub(from));
+        sleep(POLL_INTERVAL).await;
     }
 }

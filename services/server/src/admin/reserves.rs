@@ -16,7 +16,6 @@ use std::{
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
-use indicatif::ProgressBar;
 use serde_json::json;
 use strongroom_api::{application::client_proof_file, config::Config};
 use strongroom_chains::wallet_lines;
@@ -30,7 +29,7 @@ use strongroom_eventlog::{
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
 use strongroom_secrets::{IfExists, make_private_directory, read_secret, write_durably};
-use strongroom_terminal::{CliOutput, cant_write, wait_for};
+use strongroom_terminal::{CliOutput, ProgressMeter, cant_write, counted, wait_for};
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
@@ -54,11 +53,14 @@ const CHECKERS: [(&str, &str); 3] = [
 
 #[derive(Subcommand)]
 pub(crate) enum ReservesCommand {
-    /// Commit to the open proof's amounts, so that it can be sealed without publishing totals.
+    /// Commit to the open proof's amounts, to hide its totals.
     ///
-    /// Run this after the wallets' keys have signed. Prints the values that `seal` needs.
+    /// Run this after the wallets' keys have signed. Prints the values that `strongroom reserves
+    /// finalize` needs.
+    #[command(after_help = "Example:\n  strongroom-server reserves hide")]
     Hide(ServerConfigFile),
-    /// Export a sealed proof: the totals, the wallets, and one file per client.
+    /// Export a sealed proof's totals, wallets and client files.
+    #[command(after_help = "Example:\n  strongroom-server reserves export")]
     Export(ReservesExport),
 }
 
@@ -69,6 +71,7 @@ pub(crate) struct ReservesExport {
     ///
     /// Default: `reserves/<number>` in the data directory, from which the API serves each client's
     /// proof.
+    #[arg(long = "out", value_name = "DIRECTORY")]
     directory: Option<PathBuf>,
     /// The proof's number. Default: the latest sealed proof.
     #[arg(long)]
@@ -136,10 +139,11 @@ fn hide(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
     let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
     let amounts = amounts.map_err(not_written)?;
-    stdout.json(&json!({
-        "epoch": open.number, "without": open.unproven(),
-        "hidden": amounts.commitments.digest(),
-    }))
+    let (epoch, without, hidden) = (open.number, open.unproven(), amounts.commitments.digest());
+    let text = format!(
+        "To seal it, run: strongroom reserves finalize {epoch} --without {without} --hidden {hidden}"
+    );
+    stdout.report(&json!({ "epoch": epoch, "without": without, "hidden": hidden }), text)
 }
 
 impl ReservesExport {
@@ -167,11 +171,19 @@ impl ReservesExport {
         let public = directory.join(PUBLIC);
         // Written last, so that its presence marks the export as complete.
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
-        stdout.json(&json!({
+        let (number, count) = (epoch.facts.number, counted(clients, "client"));
+        let text = format!(
+            "Exported proof {number} with {count} to {}. Its root is {}.\nPublish only {}.",
+            directory.display(),
+            epoch.sealed.root,
+            public.display()
+        );
+        let result = json!({
             "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
             "house_clients": epoch.claims.house_clients(),
             "directory": directory, "publish": public, "totals": epoch.sealed.totals,
-        }))
+        });
+        stdout.report(&result, text)
     }
 
     fn find(&self, config: &Config) -> Result<SealedEpoch> {
@@ -315,20 +327,23 @@ fn write_commitments(
     let wrong = |source| cant_write(&path, source);
     let mut ranges = OpenOptions::new().append(true).open(&path).map_err(wrong)?;
     let count = |proofs: usize| u64::try_from(proofs).unwrap_or(u64::MAX);
-    let bar = ProgressBar::new(count(amounts.commitments.ranges_needed()));
-    bar.set_position(count(done));
+    let remaining = count(amounts.commitments.ranges_needed().saturating_sub(done));
+    let progress = ProgressMeter::start("Proving solvency", "range proofs", Some(remaining));
     for range in amounts.ranges(done) {
         writeln!(ranges, "{}", range.map_err(not_written)?).map_err(wrong)?;
-        bar.inc(1);
+        progress.advance(1);
     }
-    bar.finish_and_clear();
     Ok(())
 }
 
 /// Appends one asset's claim to each client's file, and returns the number of files created.
 fn write_claims(clients: &Path, epoch: &SealedEpoch, tree: &SumTree<'_>) -> Result<usize> {
     let mut new = 0;
-    for (client, mut claim) in tree.proofs() {
+    let proofs = tree.proofs();
+    let total = proofs.size_hint().1.map(|count| count as u64);
+    let progress = ProgressMeter::start("Writing the clients' files", "claims", total);
+    for (client, mut claim) in proofs {
+        progress.advance(1);
         let path = client_proof_file(clients, client);
         let opened = OpenOptions::new().create(true).append(true).open(&path);
         let wrong = |source| cant_write(&path, source);

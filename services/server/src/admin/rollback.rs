@@ -21,9 +21,18 @@ use crate::admin::{ServerConfigFile, config_file::OutputFile, log::open_configur
 
 #[derive(Subcommand)]
 pub(crate) enum RollbackCommand {
-    /// Draft a rollback to the log's current last entry. Stop the server first.
+    /// Draft a rollback to the log's current last entry.
+    ///
+    /// Stop the server first.
+    #[command(after_help = "Example:\n  \
+        strongroom-server log rollback draft --abandoned POSITION:LEAF --out draft.json")]
     Draft(Draft),
-    /// Build the certificate from a signed draft and record it in the log. Stop the server first.
+    /// Record a signed rollback, and write its certificate.
+    ///
+    /// Stop the server first.
+    #[command(after_help = "Example:\n  \
+        strongroom-server log rollback apply --draft draft.json --signature anna.signature \
+        ben.signature --out certificate.json")]
     Apply(Apply),
 }
 
@@ -86,7 +95,11 @@ impl Draft {
             Ok(drafted)
         })?;
         out.write(&serde_json::to_vec_pretty(&rollback)?)?;
-        stdout.json(&rollback)
+        let (out, from) = (self.out.display(), rollback.from);
+        let text = format!(
+            "Wrote {out}, which continues the log from {from}. Approvers run: strongroom log rollback sign"
+        );
+        stdout.report(&rollback, text)
     }
 }
 
@@ -110,7 +123,7 @@ impl Apply {
             let command = Command::RollBackLog(certificate.clone());
             Ok(bus.execute(Request::new(command, Actor::Genesis)).await?.position)
         })?;
-        stdout.json(&json!({
+        stdout.report_fields(&json!({
             "certificate": self.out,
             "position": position,
             "next": "stop each signer and run `strongroom-signer rollback` with this certificate",

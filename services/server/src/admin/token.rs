@@ -1,9 +1,9 @@
-//! Where `strongroom-server token` finds the server's API tokens and its governance configuration.
+//! Where `strongroom-server api-token` finds the server's API tokens and the names in its log.
 
 use anyhow::Result;
-use strongroom_admin::{TokenHost, replay_governance};
+use strongroom_admin::{LogDirectory, TokenHost};
 use strongroom_api::config::Config;
-use strongroom_domain::{UserId, governance::Governance};
+use strongroom_domain::UserId;
 use strongroom_service::state::ServerState;
 
 use crate::admin::{
@@ -13,6 +13,7 @@ use crate::admin::{
 
 impl TokenHost for ServerConfigFile {
     type Config = Config;
+    const BINARY: &'static str = "strongroom-server";
 
     fn load(&self) -> Result<Config> {
         self.read()
@@ -22,8 +23,8 @@ impl TokenHost for ServerConfigFile {
         None
     }
 
-    fn governance(config: &Config) -> Result<Option<Governance>> {
-        read_governance(config).map(Some)
+    fn directory(config: &Config) -> Result<Option<LogDirectory>> {
+        read_directory(config).map(Some)
     }
 
     async fn state(config: &Config) -> Result<ServerState> {
@@ -31,9 +32,9 @@ impl TokenHost for ServerConfigFile {
     }
 }
 
-/// Replays only the governance events, which is much faster than verifying the log.
-pub(crate) fn read_governance(config: &Config) -> Result<Governance> {
-    let mut governance = Governance::default();
-    each_row(config, |row| replay_governance(&mut governance, row))?;
-    Ok(governance)
+/// Reads the names in the server's log.
+pub(crate) fn read_directory(config: &Config) -> Result<LogDirectory> {
+    let mut directory = LogDirectory::default();
+    each_row(config, "Reading the log", |row| directory.apply(row))?;
+    Ok(directory)
 }

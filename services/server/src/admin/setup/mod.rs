@@ -1,4 +1,4 @@
-//! `strongroom-server setup`: generates a new server's configuration, governance and policy files
+//! `strongroom-server init`: generates a new server's configuration, governance and policy files
 //! for the operator to review, and creates its keys. Existing files are kept, so the command can be
 //! rerun after an interruption.
 
@@ -107,8 +107,11 @@ impl ServerSetup {
         // An existing file may have been kept, so the rest uses the file rather than the arguments.
         let config = Config::read(&self.config.config)?;
         create_secrets(&config)?;
-        if let Some(sql) = logins::database_sql(&config)? {
-            stdout.text(&sql)?;
+        let sql = logins::database_sql(&config)?;
+        let result =
+            serde_json::json!({ "config": self.config.config, "data": config.data, "sql": sql });
+        stdout.report(&result, sql.as_deref().unwrap_or_default())?;
+        if sql.is_some() {
             messages.text("The database's administrator must run the printed SQL with psql.\n")?;
         }
         messages.text(&logins::node_notes(&config)?)?;

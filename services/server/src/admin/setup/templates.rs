@@ -1,4 +1,4 @@
-//! Templates for the files that `strongroom-server setup` writes. The governance and policy files
+//! Templates for the files that `strongroom-server init` writes. The governance and policy files
 //! are the documentation's examples, filled in with this institution's enrollment files and
 //! networks.
 
@@ -81,10 +81,9 @@ pub(super) fn mirror(server: &str, origin: &str) -> String {
     format!(
         r#"# The mirror at which approvers sign (docs/operate/mirror.md). It belongs on another host, which the custody server's
 # operator can't access. After genesis:
-# 1. On that host, create `key` with `strongroom key new`, and fill in `genesis` below.
-# 2. Send this to POST /api/v1/approvals, with the public key and an expiry, and have the quorum run `strongroom approve`:
-#    {{"subject": {{"users": {{"enroll_service_account": {{"id": "{id}", "key": "PUBLIC_KEY",
-#      "roles": ["relay"], "scopes": [], "networks": [], "expires_at": "YYYY-MM-DDT00:00:00.000000Z"}}}}}}}}
+# 1. On that host, create `key` with `strongroom approval-key create`, and fill in `genesis` below.
+# 2. Propose its service account, and have the quorum run `strongroom approval approve`:
+#    strongroom service-account add --id {id} --role relay --key PUBLIC_KEY
 data = "/var/lib/strongroom-mirror"
 passphrase_file = "passphrase"
 server = {server}

@@ -1,0 +1,76 @@
+//! Who and what exists according to a log, for admin commands that only need names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use strongroom_domain::{
+    Aggregate as _, ClientId, ErrorCode, Event, IdOrLabel, Network, RecordedEntry, Refusal, Stream,
+    WalletId,
+    account::AccountEvent,
+    governance::Governance,
+    labels::{LabelTarget, Labels},
+    wallet::WalletEvent,
+};
+use strongroom_eventlog::{EntryRef, leaf_hash};
+use strongroom_store::RawRow;
+
+use crate::reasons;
+
+/// A log's governance configuration, labels, wallets and clients. Collecting them is much faster
+/// than verifying the log, so nothing that moves funds may rely on them.
+#[derive(Default)]
+pub struct LogDirectory {
+    /// The users, signers and policy.
+    pub governance: Governance,
+    /// The labels of wallets, signers, clients and accounts.
+    pub labels: Labels,
+    /// The network of each wallet that has been created.
+    pub wallets: BTreeMap<WalletId, Network>,
+    /// The clients that have an account.
+    clients: BTreeSet<ClientId>,
+}
+
+impl LogDirectory {
+    /// Applies a stored entry without verifying it. An entry that this build can't decode is skipped.
+    pub fn apply(&mut self, row: &RawRow) -> Result<()> {
+        let Ok(entry) = EntryRef::parse(&row.entry) else { return Ok(()) };
+        let Ok(entry) = RecordedEntry::read(&entry, leaf_hash(&row.entry), &row.payload) else {
+            return Ok(());
+        };
+        for event in &entry.events {
+            let applied = match event {
+                (_, Event::Governance(event)) => self.governance.evolve(event, entry.time),
+                (_, Event::Label(event)) => self.labels.evolve(event, entry.time),
+                (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => {
+                    self.wallets.insert(*id, created.network);
+                    Ok(())
+                }
+                (_, Event::Account(AccountEvent::Opened(opened))) => {
+                    self.clients.insert(opened.client);
+                    Ok(())
+                }
+                _ => Ok(()),
+            };
+            applied.map_err(|error| {
+                let reason = reasons::governance_replay_failed().with_diagnostic(error);
+                Refusal::new(ErrorCode::GovernanceState, reason)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns an entity's label, or else its abbreviated ID.
+    pub fn name(&self, entity: LabelTarget) -> String {
+        let enrolled_as = || {
+            let LabelTarget::Signer(signer) = entity else { return None };
+            self.governance.in_force().ok()?.signers.get(&signer)?.label.as_ref()
+        };
+        let label = self.labels.get(entity).or_else(enrolled_as);
+        label.map_or_else(|| IdOrLabel::abbreviate(entity.id()), ToString::to_string)
+    }
+
+    /// Returns the ID of the one client that `reference` names.
+    pub(crate) fn find_client(&self, reference: &IdOrLabel) -> Result<ClientId> {
+        Ok(self.labels.find_client(reference, self.clients.iter().copied())?)
+    }
+}

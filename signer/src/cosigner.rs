@@ -1,4 +1,4 @@
-//! A multisig cosigner's BIP 32 master key, as used by signers and by `strongroom-signer offline`.
+//! A multisig cosigner's BIP 32 master key, as used by signers and by `strongroom-signer multisig`.
 //!
 //! A wallet's output descriptor lists every cosigner's public key and the threshold. A cosigner's
 //! *key index* is its index in that list. The key signs only if the descriptor contains its full

@@ -1,4 +1,4 @@
-//! The `strongroom-signer` binary: argument parsing, the `serve` loop, and a few small commands.
+//! The `strongroom-signer` binary: argument parsing, the `run` loop, and a few small commands.
 //! The other operator commands are in `console`.
 //!
 //! It never takes secrets from arguments or environment variables, which other processes could
@@ -8,82 +8,158 @@ mod console;
 
 use std::{
     alloc::System,
-    io::{IsTerminal, Write, stderr, stdout},
+    io::{Write, stderr},
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
     thread,
 };
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, error::ErrorKind};
+use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, UserId, governance::LogRolledBack};
+use strongroom_domain::{Digest, governance::LogRolledBack};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     BoxError,
-    airgap::seed::SeedSource,
     handlers::{Signer, SignerParts},
     rollback,
     signing_history::SigningHistory,
     transport::{HaltPort, Limits, PinnedServers, Server},
 };
-use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
 
-use crate::console::files::{SignerConfigFile, SignerDirectory};
+use crate::console::{
+    ResultPrinter,
+    files::{SignerConfigFile, SignerDirectory},
+};
 
-/// The Strongroom signer: verifies the event log and signs only what it authorizes
+/// Verify the event log, and sign only what it authorizes.
 #[derive(Parser)]
-#[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(name = "strongroom-signer", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(after_help = "Examples:\n  strongroom-signer status\n  strongroom-signer hsm check\n\n\
+    Paths that start with docs/ are in /usr/share/doc/strongroom-signer.")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// Print the result as JSON. Commands that prompt on standard output refuse this.
+    #[arg(long, global = true, display_order = 901)]
+    json: bool,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create this signer's identity, its enrollment file and, if missing, a configuration file
-    Setup(console::setup::SetupArguments),
-    /// Create an air-gapped signer and print its enrollment for the governance configuration
-    Init(Init),
-    /// Pin the log's genesis hash and the server's TLS key
-    Pin(console::setup::PinArguments),
-    /// Start the signer
-    Serve(SignerConfigFile),
-    /// Roll back to an earlier log entry, using a certificate signed by a quorum. Stop the signer
-    /// first
-    Rollback(Rollback),
-    /// Show how far the log has been verified and cosigned. Stop the signer first
+    /// Create this signer's identity and enrollment file.
+    ///
+    /// It also writes a configuration file if there is none. With --custodian, it creates an
+    /// air-gapped signer instead, and prints its enrollment.
+    #[command(after_help = "Examples:\n  \
+        strongroom-signer init zurich-1 --address signer-1.bank.example:3010\n  \
+        strongroom-signer init vault-1 --data /media/signer --custodian USER_ID --custodian \
+        USER_ID")]
+    Init(console::setup::InitArguments),
+    /// Pin the log's genesis hash and the server's TLS key.
+    #[command(after_help = "Example:\n  strongroom-signer trust PIN")]
+    Trust(console::setup::PinArguments),
+    /// Run the signer until SIGTERM or SIGINT.
+    #[command(after_help = "Example:\n  strongroom-signer run")]
+    Run(SignerConfigFile),
+    /// Show how far the log has been verified and cosigned.
+    ///
+    /// Works while the signer runs.
+    #[command(after_help = "Example:\n  strongroom-signer status")]
     Status(SignerDirectory),
-    /// Derive a wallet's address from this signer's own key, and warn if the log differs. Works
-    /// while the signer runs
-    Address(console::address::Arguments),
-    /// Split this signer's key share into 24-word backup shards, one per security officer. Works
-    /// while the signer runs
-    Backup(console::backup::Arguments),
-    /// Run a recovery drill: verify the backup shards without restoring them. Works while the
-    /// signer runs
-    Drill(console::restore::DrillArguments),
-    /// Restore a key share from backup shards, after a quorum has approved it. Stop the signer
-    /// first
-    Restore(console::restore::RestoreArguments),
-    /// Run an offline signing session: import the log and export the responses. Requires two
-    /// custodians
-    Airgap(console::airgap::Arguments),
-    /// Change the custodians of an air-gapped signer. Requires two current custodians
-    Custodians(console::airgap::CustodiansArguments),
-    /// Manage a cosigner's key for multisig wallets on an air-gapped host
+    /// Derive a wallet's address from this signer's own key.
+    ///
+    /// It fails if the log differs. Works while the signer runs.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer verify-address --wallet \"Hot BTC\" --index 7")]
+    VerifyAddress(console::address::Arguments),
+    /// Back up, test and restore this signer's key shares.
     #[command(subcommand)]
-    Offline(console::multisig::Command),
-    /// Inspect the HSM
+    #[command(after_help = "Example:\n  \
+        strongroom-signer share drill --key \"Hot BTC\" --out drill.json")]
+    Share(ShareCommand),
+    /// Operate an air-gapped signer.
     #[command(subcommand)]
-    Hsm(console::hsm::Command),
-    /// Create the AES key named by `[sealing] hsm_key` in the HSM
-    WrappingKey(SignerConfigFile),
-    /// Re-encrypt the signer's files under a different passphrase, or HSM, Vault or KMS key. Stop the
-    /// signer first. If interrupted, run it again
+    #[command(after_help = "Example:\n  \
+        strongroom-signer airgap sign --data /media/signer --in /media/usb")]
+    Airgap(AirgapCommand),
+    /// Inspect and prepare the HSM.
+    #[command(subcommand)]
+    #[command(after_help = "Example:\n  strongroom-signer hsm check")]
+    Hsm(HsmCommand),
+    /// Manage a multisig cosigner's key on an air-gapped host.
+    #[command(subcommand)]
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig create --data /media/key --passphrase-file \
+        /media/passphrase")]
+    Multisig(console::multisig::Command),
+    /// Re-encrypt the signer's files under a different key.
+    ///
+    /// That is a passphrase, or a key in an HSM, Vault or KMS. Stop the signer first. If
+    /// interrupted, run it again.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer reseal --new-config /etc/strongroom/signer.new.toml")]
     Reseal(console::sealing::ResealArguments),
+    /// Roll back to an earlier entry, by a quorum's certificate.
+    ///
+    /// Stop the signer first.
+    #[command(after_help = "Example:\n  strongroom-signer rollback --certificate certificate.json")]
+    Rollback(Rollback),
+}
+
+#[derive(Subcommand)]
+enum ShareCommand {
+    /// Split a key share into 24-word backup shards.
+    ///
+    /// Each security officer gets one. Works while the signer runs.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer share backup --key \"Hot BTC\" --officers \
+        6d0e7a11,5a1f0d93,7c8d9e0f --threshold 2 --out backup.json")]
+    Backup(console::backup::Arguments),
+    /// Verify the backup shards without restoring them.
+    ///
+    /// This is a recovery drill. Works while the signer runs.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer share drill --key \"Hot BTC\" --out drill.json")]
+    Drill(console::restore::DrillArguments),
+    /// Restore a key share from backup shards.
+    ///
+    /// A quorum must have approved `strongroom key reshare --restore`. Stop the signer first.
+    #[command(after_help = "Example:\n  strongroom-signer share restore --key \"Hot BTC\"")]
+    Restore(console::restore::RestoreArguments),
+}
+
+#[derive(Subcommand)]
+enum AirgapCommand {
+    /// Run an offline signing session.
+    ///
+    /// It imports the log, and shows the responses as QR codes. Requires two custodians.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer airgap sign --data /media/signer --in /media/usb")]
+    Sign(console::airgap::Arguments),
+    /// Replace the custodians who can unlock the signer.
+    ///
+    /// Requires two current custodians.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer airgap custodians --data /media/signer --custodian USER_ID \
+        --custodian USER_ID")]
+    Custodians(console::airgap::CustodiansArguments),
+}
+
+#[derive(Subcommand)]
+enum HsmCommand {
+    /// Report what the HSM supports, using throwaway keys.
+    ///
+    /// The configuration needs only `[hsm]`. Exits with 0 if everything is supported, 10 if
+    /// something needs a waiver, 11 if something is unsupported, and 1 on a failure.
+    #[command(after_help = "Example:\n  strongroom-signer hsm check")]
+    Check(console::hsm::CheckArguments),
+    /// Create the AES key that `hsm_key` in `[sealing]` names.
+    #[command(after_help = "Example:\n  strongroom-signer hsm create-wrapping-key")]
+    CreateWrappingKey(SignerConfigFile),
 }
 
 #[derive(Args)]
@@ -96,25 +172,6 @@ struct Rollback {
     certificate: PathBuf,
 }
 
-#[derive(Args)]
-struct Init {
-    /// The signer's data directory, created if it doesn't exist
-    #[arg(long)]
-    data: PathBuf,
-    /// A human-readable name for the signer
-    #[arg(long)]
-    name: String,
-    /// The user ID of a custodian; any two can unlock the signer. Repeat for each custodian
-    #[arg(long = "custodian", value_name = "USER", required = true)]
-    custodians: Vec<UserId>,
-    /// Mix 99 dice rolls into the key generation
-    #[arg(long, conflicts_with = "restore")]
-    dice: bool,
-    /// Restore the signer from its mnemonic, entered interactively
-    #[arg(long)]
-    restore: bool,
-}
-
 /// The file in the signer's directory that holds the pinned genesis hash.
 const GENESIS_FILE: &str = "genesis";
 
@@ -125,63 +182,75 @@ static MEMORY: ZeroAlloc<System> = ZeroAlloc(System);
 fn main() -> ExitCode {
     harden(Memory::All);
     tracing_subscriber::fmt().with_writer(|| LogOutput).with_ansi(false).init();
-    let result = match Arguments::parse().command {
-        Command::Setup(arguments) => console::setup::setup(&arguments),
-        Command::Init(arguments) => init(&arguments),
-        Command::Pin(arguments) => console::setup::pin(&arguments),
-        Command::Serve(file) => serve(&file),
-        Command::Rollback(arguments) => roll_back(&arguments),
-        Command::Status(directory) => status(&directory),
-        Command::Address(arguments) => console::address::address(arguments),
-        Command::Backup(arguments) => console::backup::backup(&arguments),
-        Command::Drill(arguments) => console::restore::drill(&arguments),
-        Command::Restore(arguments) => console::restore::restore(&arguments),
-        Command::Airgap(arguments) => console::airgap::run_session(&arguments),
-        Command::Custodians(arguments) => console::airgap::custodians(&arguments),
-        Command::Offline(command) => console::multisig::offline(&command),
-        Command::Hsm(command) => match console::hsm::run(&command) {
-            Ok(code) => return code,
-            Err(error) => Err(error),
-        },
-        Command::WrappingKey(file) => console::sealing::create_wrapping_key(&file),
-        Command::Reseal(arguments) => console::sealing::reseal(&arguments),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            tracing::error!("{error}");
-            ExitCode::FAILURE
-        }
+    let Arguments { command, json } = Arguments::parse();
+    if json && command.is_interactive() {
+        let message = "this command prompts on standard output, so it has no --json";
+        Arguments::command().error(ErrorKind::ArgumentConflict, message).exit();
     }
+    command.run(ResultPrinter { is_json: json }).unwrap_or_else(|error| {
+        if matches!(command, Command::Run(_)) {
+            tracing::error!("{error}");
+        } else {
+            // If standard error is closed, the exit code still reports the failure.
+            let _ = writeln!(stderr(), "error: {error}");
+        }
+        ExitCode::FAILURE
+    })
 }
 
-fn init(arguments: &Init) -> Result<(), BoxError> {
-    let source = match (arguments.restore, arguments.dice) {
-        (true, _) => SeedSource::Steel,
-        (false, true) => SeedSource::Dice,
-        (false, false) => SeedSource::Host,
-    };
-    let enrollment =
-        console::airgap::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
-    console::setup::create_records(&arguments.data)?;
-    writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
-    writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
-    if stdout().is_terminal() {
-        // Data leaves an air-gapped host only as QR codes, never on storage media.
-        writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
+impl Command {
+    fn is_interactive(&self) -> bool {
+        match self {
+            Self::Init(init) => init.is_air_gapped(),
+            Self::Multisig(command) => command.is_interactive(),
+            Self::Share(_) | Self::Airgap(_) => true,
+            Self::Trust(_)
+            | Self::Run(_)
+            | Self::Status(_)
+            | Self::VerifyAddress(_)
+            | Self::Hsm(_)
+            | Self::Reseal(_)
+            | Self::Rollback(_) => false,
+        }
     }
-    Ok(())
+
+    fn run(&self, printer: ResultPrinter) -> Result<ExitCode, BoxError> {
+        match self {
+            Self::Init(arguments) => console::setup::init(arguments, printer),
+            Self::Trust(arguments) => console::setup::pin(arguments, printer),
+            Self::Run(file) => serve(file),
+            Self::Status(directory) => status(directory, printer),
+            Self::VerifyAddress(arguments) => console::address::address(arguments, printer),
+            Self::Share(ShareCommand::Backup(arguments)) => console::backup::backup(arguments),
+            Self::Share(ShareCommand::Drill(arguments)) => console::restore::drill(arguments),
+            Self::Share(ShareCommand::Restore(arguments)) => console::restore::restore(arguments),
+            Self::Airgap(AirgapCommand::Sign(arguments)) => console::airgap::run_session(arguments),
+            Self::Airgap(AirgapCommand::Custodians(arguments)) => {
+                console::airgap::custodians(arguments)
+            }
+            Self::Hsm(HsmCommand::Check(arguments)) => {
+                return console::hsm::check(arguments, printer);
+            }
+            Self::Hsm(HsmCommand::CreateWrappingKey(file)) => {
+                console::sealing::create_wrapping_key(file, printer)
+            }
+            Self::Multisig(command) => console::multisig::run(command, printer),
+            Self::Reseal(arguments) => console::sealing::reseal(arguments, printer),
+            Self::Rollback(arguments) => roll_back(arguments, printer),
+        }
+        .map(|()| ExitCode::SUCCESS)
+    }
 }
 
 fn pinned_genesis(data: &Path) -> Result<Digest, BoxError> {
     let path = data.join(GENESIS_FILE);
     let text = std::fs::read_to_string(&path).map_err(|error| {
-        format!("{}: {error}: run `strongroom-signer pin` first", path.display())
+        format!("{}: {error}: run `strongroom-signer trust` first", path.display())
     })?;
     Ok(text.trim_end().parse()?)
 }
 
-fn roll_back(arguments: &Rollback) -> Result<(), BoxError> {
+fn roll_back(arguments: &Rollback, printer: ResultPrinter) -> Result<(), BoxError> {
     let path = &arguments.certificate;
     let bytes = console::read_file(path)?;
     let certificate: LogRolledBack = serde_json::from_slice(&bytes)
@@ -190,30 +259,33 @@ fn roll_back(arguments: &Rollback) -> Result<(), BoxError> {
     let genesis = pinned_genesis(&data)?;
     let cut = rollback::roll_back(&data, genesis, &certificate)?;
     let from = certificate.rollback.from.position;
-    writeln!(
-        stdout(),
-        "the log continues from entry {from}; {cut} bytes of the copy were removed"
-    )?;
-    Ok(())
+    let text = format!("the log continues from entry {from}; {cut} bytes of the copy were removed");
+    printer.print(&json!({ "position": from, "removed_bytes": cut }), &text)
 }
 
-fn status(directory: &SignerDirectory) -> Result<(), BoxError> {
+fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), BoxError> {
     let data = directory.enter_as_owner()?;
-    let signing_history = SigningHistory::open(&data.join("journal"))?;
-    let acknowledged = signing_history.acknowledged();
-    let mut out = stdout();
-    writeln!(out, "verified: entry {} with hash {}", acknowledged.position, acknowledged.leaf)?;
-    let cosigned = signing_history.cosigned().as_ref().map_or_else(
+    let signing_history = SigningHistory::open_read_only(&data.join("journal"))?;
+    let verified = signing_history.acknowledged();
+    let cosigned = signing_history.cosigned().clone();
+    let halts = signing_history.halts(|_| true);
+    let tree = cosigned.as_ref().map_or_else(
         || "nothing".to_owned(),
         |tree| format!("{} entries of {} with root {}", tree.size, tree.origin, tree.root),
     );
-    writeln!(out, "cosigned: {cosigned}")?;
-    for stored in signing_history.halts(|_| true) {
-        let halt = &stored.signed.halt;
-        let (id, officer, at) = (stored.id, halt.officer, halt.signed_at);
-        writeln!(out, "received halt: {id} by officer {officer}, signed at {at}")?;
-    }
-    Ok(())
+    let mut lines = vec![
+        format!("verified: entry {} with hash {}", verified.position, verified.leaf),
+        format!("cosigned: {tree}"),
+    ];
+    lines.extend(halts.iter().map(|stored| {
+        let (id, halt) = (stored.id, &stored.signed.halt);
+        format!("received halt: {id} by officer {}, signed at {}", halt.officer, halt.signed_at)
+    }));
+    let halts: Vec<_> = halts.iter().map(|stored| stored.id).collect();
+    printer.print(
+        &json!({ "verified": verified, "cosigned": cosigned, "halts": halts }),
+        &lines.join("\n"),
+    )
 }
 
 /// Runs the signer until SIGTERM, SIGINT or a failed write to disk.

@@ -1,5 +1,5 @@
 //! Detects security officers who would hold backup shards of several shares of one MPC key.
-//! `strongroom-signer backup` checks this before it hands out any shard.
+//! `strongroom-signer share backup` checks this before it hands out any shard.
 //!
 //! Shards can be combined without a signer, the log or an approval. If the same two officers can
 //! restore enough shares of one *epoch* (one generation of the key's shares), they hold the whole

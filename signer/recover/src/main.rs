@@ -20,7 +20,7 @@ use std::{
 
 use clap::{Args, Parser, Subcommand};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use strongroom_secrets::{IfExists, Memory, harden, write_durably};
 use zeroizing_alloc::ZeroAlloc;
 
@@ -29,9 +29,12 @@ use crate::sheets::{SheetArguments, Wallet};
 /// An error that is only ever printed. It never contains a secret.
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Recover an MPC wallet from its backup shards, without a server, a signer or the event log
+/// Recover an MPC wallet from its backup shards.
+///
+/// It needs no server, signer or event log.
 #[derive(Parser)]
 #[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(after_help = "Example:\n  strongroom-recover addresses --sheet zurich-1.sheet.json")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -39,11 +42,30 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// List the wallet's paths and addresses. Needs one sheet and no shards
-    Addresses(SheetArguments),
-    /// Export the private keys of a secp256k1 wallet. Reads the shards from standard input
+    /// List the wallet's paths and addresses.
+    ///
+    /// Needs one sheet and no shards.
+    #[command(after_help = "Example:\n  strongroom-recover addresses --sheet zurich-1.sheet.json")]
+    Addresses {
+        #[command(flatten)]
+        sheets: SheetArguments,
+        /// Print the result as JSON. The other commands are interactive, and write JSON to a file.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Export the private keys of a secp256k1 wallet.
+    ///
+    /// Reads the shards from standard input.
+    #[command(after_help = "Example:\n  \
+        strongroom-recover keys --sheet zurich-1.sheet.json --sheet oslo-1.sheet.json --out \
+        keys.json")]
     Keys(KeysArguments),
-    /// Sign transactions that empty a Solana or Cardano wallet. Reads the shards from standard input
+    /// Sign transactions that empty a Solana or Cardano wallet.
+    ///
+    /// Reads the shards from standard input.
+    #[command(after_help = "Example:\n  \
+        strongroom-recover sweep --sheet zurich-1.sheet.json --sheet oslo-1.sheet.json \
+        --chain-data chain.json --to ADDRESS --out signed.json")]
     Sweep(sweep::Arguments),
 }
 
@@ -63,7 +85,7 @@ static MEMORY: ZeroAlloc<System> = ZeroAlloc(System);
 fn main() -> ExitCode {
     harden(Memory::All);
     let result = match Arguments::parse().command {
-        Command::Addresses(arguments) => addresses(&arguments),
+        Command::Addresses { sheets, json } => addresses(&sheets, json),
         Command::Keys(arguments) => keys(&arguments),
         Command::Sweep(arguments) => sweep::sweep(&arguments),
     };
@@ -72,11 +94,18 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn addresses(arguments: &SheetArguments) -> Result<(), BoxError> {
+fn addresses(arguments: &SheetArguments, is_json: bool) -> Result<(), BoxError> {
     let wallet = Wallet::read(arguments)?;
     let mut out = BufWriter::new(stdout().lock());
-    for (path, address) in &wallet.addresses {
-        writeln!(out, "{path} {address}")?;
+    if is_json {
+        let rows = wallet.addresses.iter();
+        let rows =
+            rows.map(|(path, address)| json!({ "path": path.to_string(), "address": address }));
+        writeln!(out, "{:#}", rows.collect::<Value>())?;
+    } else {
+        for (path, address) in &wallet.addresses {
+            writeln!(out, "{path} {address}")?;
+        }
     }
     Ok(out.flush()?)
 }

@@ -1,28 +1,27 @@
-//! `strongroom-signer address`: derives a wallet address from this signer's own key material.
+//! `strongroom-signer verify-address`: derives a wallet address from this signer's own key material.
 //!
 //! A compromised server could show a false deposit address, so operators use this command to verify
 //! one independently.
 
-use std::io::{Write, stdout};
-
 use clap::Args;
+use serde_json::json;
 use strongroom_domain::{
-    Address, AddressPath, Branch, KeyId, WalletId,
+    Address, AddressPath, Branch, IdOrLabel, KeyId,
     key::{ActiveKey, KeyScheme},
 };
 use strongroom_keystore::pkcs11::KeyKind;
 use strongroom_signer::own_address::{AddressQuery, WalletKey};
 
-use super::{OpenedSigner, files::SignerConfigFile};
+use super::{OpenedSigner, ResultPrinter, files::SignerConfigFile};
 use crate::BoxError;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The wallet's ID
+    /// The wallet's label or ID
     #[arg(long)]
-    wallet: WalletId,
+    wallet: IdOrLabel,
     /// The index of a deposit address
     #[arg(long, conflicts_with = "address", required_unless_present = "address")]
     index: Option<u32>,
@@ -36,25 +35,29 @@ pub(crate) struct Arguments {
 
 /// Runs the command. It is safe while the signer runs, but may miss the newest log entries, because
 /// the signer buffers up to 1 MiB of them.
-pub(crate) fn address(arguments: Arguments) -> Result<(), BoxError> {
+pub(crate) fn address(arguments: &Arguments, printer: ResultPrinter) -> Result<(), BoxError> {
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
-    let query = match (arguments.index, arguments.address) {
+    let query = match (arguments.index, arguments.address.clone()) {
         (Some(index), _) => AddressQuery::At(AddressPath { branch, index }),
         (None, Some(address)) => AddressQuery::Text(address),
         (None, None) => return Err("add --index or --address".into()),
     };
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     let state = opened.verified.state();
-    let wallet = WalletKey::from_state(state, arguments.wallet)?;
+    let id = opened.find_wallet(&arguments.wallet)?;
+    let wallet = WalletKey::from_state(state, id)?;
     let own_public_key = public_key(&opened, wallet.key, wallet.active)?;
     let own_address = wallet.derive(&own_public_key, &query)?;
-    let mut out = stdout();
-    writeln!(out, "address  {}", own_address.address)?;
-    writeln!(out, "path     {}", own_address.path)?;
-    writeln!(out, "network  {}", own_address.network)?;
+    let (address, path, network) = (own_address.address, own_address.path, own_address.network);
     let last = state.head.position;
-    writeln!(out, "derived from this signer's own key, and equal to the log (entry {last})")?;
-    Ok(())
+    let text = format!(
+        "address  {address}\npath     {path}\nnetwork  {network}\nwallet   {id}\n\
+         derived from this signer's own key, and equal to the log (entry {last})"
+    );
+    let result = json!({
+        "address": address, "path": path, "network": network, "wallet": id, "position": last,
+    });
+    printer.print(&result, &text)
 }
 
 /// Returns the public key from this signer's own share or HSM key, rather than from the log.

@@ -1,8 +1,8 @@
 //! The interactive commands of an air-gapped signer.
 //!
-//! `strongroom-signer airgap` runs an offline signing session: two *custodians* unlock the signer
+//! `strongroom-signer airgap sign` runs an offline signing session: two *custodians* unlock the signer
 //! with their passphrases, import the event log from removable media or QR codes, and carry its
-//! responses away as QR codes. `strongroom-signer custodians` replaces the custodians, and [`init`]
+//! responses away as QR codes. `strongroom-signer airgap custodians` replaces the custodians, and [`init`]
 //! creates the signer. All of them refuse to run while a network interface is up.
 
 use std::{
@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
     /// The signer's data directory
     #[arg(long)]
     data: PathBuf,
-    /// The removable medium, or the file on it that `strongroom airgap export` wrote
+    /// The removable medium, or the file on it that `strongroom signer airgap export` wrote
     #[arg(long = "in", value_name = "PATH", required_unless_present = "scan")]
     medium: Option<PathBuf>,
     /// Read QR codes from standard input instead, from a handheld scanner or `zbarcam --raw`
@@ -262,7 +262,7 @@ fn medium_file(path: &Path) -> PathBuf {
 /// Reads scanned QR codes from the input until the export is complete.
 fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, BoxError> {
     let mut scan = Scan::default();
-    screen.print_line("Scan the codes of `strongroom airgap export --qr`.")?;
+    screen.print_line("Scan the codes of `strongroom signer airgap export --qr`.")?;
     loop {
         match scan.take(&screen.prompt("")?) {
             Ok(Some(data)) => return Ok(data),

@@ -1,4 +1,4 @@
-//! `strongroom-signer backup`: splits this signer's share of an MPC key into *backup shards*, one
+//! `strongroom-signer share backup`: splits this signer's share of an MPC key into *backup shards*, one
 //! mnemonic for each security officer.
 //!
 //! Shards are only shown on the terminal, unless `--to-files` is given. The command also writes a
@@ -14,7 +14,7 @@ use std::{
 use clap::Args;
 use strongroom_chains::key_address;
 use strongroom_domain::{
-    AddressPath, Branch, Bytes, Command, KeyId, UserId, approval_message, decide,
+    AddressPath, Branch, Bytes, Command, IdOrLabel, approval_message, decide,
     key::{ActiveKey, BackedUp},
 };
 use strongroom_secrets::{IfExists, hd::SeedPhrase, write_durably};
@@ -28,12 +28,12 @@ use crate::BoxError;
 pub(crate) struct Arguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's ID
+    /// The key's ID, or the label of its wallet
     #[arg(long)]
-    key: KeyId,
+    key: IdOrLabel,
     /// The user IDs of the security officers who each get a shard, in shard order
     #[arg(long, value_delimiter = ',', required = true)]
-    officers: Vec<UserId>,
+    officers: Vec<IdOrLabel>,
     /// The number of shards required to restore the share
     #[arg(long)]
     threshold: u16,
@@ -43,12 +43,12 @@ pub(crate) struct Arguments {
     allow_shared_officers: bool,
     /// Write each shard to a file with mode 0600 in this directory instead of showing it. For
     /// ceremonies that print the files, and for tests
-    #[arg(long)]
+    #[arg(long, value_name = "DIRECTORY")]
     to_files: Option<PathBuf>,
-    /// The output file for the signer's confirmation. It is not secret. Submit it to
-    /// `POST /api/v1/keys/{key}/backups`. The recovery sheet is written next to it, with the
+    /// The output file for the signer's confirmation. It is not secret. Submit it with
+    /// `strongroom key record-backup`. The recovery sheet is written next to it, with the
     /// extension `.sheet.json`
-    #[arg(long)]
+    #[arg(long = "out", value_name = "FILE")]
     confirmation: PathBuf,
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), BoxError> {
     // Don't drop root privileges, because the signer's user may not be able to write to the output
     // directory.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
-    let active = opened.active(arguments.key)?;
+    let active = opened.active(opened.find_key(&arguments.key)?)?;
     let share = opened.held_share(active)?;
     let officers = u16::try_from(arguments.officers.len()).unwrap_or(u16::MAX);
     let protocol = active.plan.protocol;
@@ -80,7 +80,7 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), BoxError> {
     {
         let title = format!(
             "Shard {number} of {officers} for officer {officer}\nkey {}\nsigner {signer}, epoch {}",
-            arguments.key, confirmation.epoch
+            active.plan.key, confirmation.epoch
         );
         match &arguments.to_files {
             Some(directory) => {
@@ -153,7 +153,7 @@ fn warn_before_backup(
     active: &ActiveKey,
     planned: &BackedUp,
 ) -> Result<(), BoxError> {
-    let recorded = opened.backups.get(&arguments.key).map(Vec::as_slice).unwrap_or_default();
+    let recorded = opened.backups.get(&active.plan.key).map(Vec::as_slice).unwrap_or_default();
     let mut warnings = Vec::new();
     if let Some(overlap) = ShardOverlap::find(planned, recorded) {
         let overlap = describe_overlap(&overlap, active.plan.threshold);
@@ -233,24 +233,26 @@ fn confirmation(
 ) -> Result<BackedUp, BoxError> {
     let state = opened.verified.state();
     let governance = state.governance.in_force()?;
-    let is_unknown = |id: &&UserId| !governance.users.contains_key(id);
-    if let Some(unknown_user) = arguments.officers.iter().find(is_unknown) {
+    let officers = arguments.officers.iter().map(|officer| opened.find_user(officer));
+    let officers = officers.collect::<Result<Vec<_>, _>>()?;
+    if let Some(unknown_user) = officers.iter().find(|id| !governance.users.contains_key(id)) {
         return Err(format!("user {unknown_user} is not in the governance configuration").into());
     }
+    let key = opened.find_key(&arguments.key)?;
     let mut backup = BackedUp {
         signer: opened.id(),
         epoch,
         taken_at: now(),
         threshold: arguments.threshold,
-        officers: arguments.officers.clone(),
+        officers,
         commitment: commitment.to_vec(),
         signature: Bytes::default(),
     };
-    let text = approval_message::backup(governance.log, arguments.key, &backup);
+    let text = approval_message::backup(governance.log, key, &backup);
     backup.signature = opened.identity.sign_text(&text);
     // Dry-run the command now. The server would reject an invalid backup (say, one officer with two
     // shards) only after the shards were handed out.
-    let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };
+    let record = Command::BackUpKey { key, backed_up: backup.clone() };
     decide(state, record, backup.taken_at)?;
     Ok(backup)
 }

@@ -11,8 +11,9 @@ use std::{
     time::Duration,
 };
 
-use clap::{Args, Subcommand, builder::PossibleValuesParser};
-use serde::Deserialize;
+use clap::{Args, builder::PossibleValuesParser};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use strongroom_domain::key::{Protocol, Waiver};
 use strongroom_keystore::{
     HsmConfig,
@@ -20,16 +21,8 @@ use strongroom_keystore::{
 };
 use strongroom_secrets::{RefusedPin, act_as_owner_of};
 
-use super::files::SignerConfigFile;
+use super::{ResultPrinter, files::SignerConfigFile};
 use crate::BoxError;
-
-#[derive(Subcommand)]
-pub(crate) enum Command {
-    /// Report what the HSM supports, using throwaway keys. The configuration needs only `[hsm]`.
-    /// Exits with 0 if everything is supported, 3 if something needs a waiver, 4 if something is
-    /// unsupported, and 1 on a failure
-    Check(CheckArguments),
-}
 
 #[derive(Args)]
 pub(crate) struct CheckArguments {
@@ -48,7 +41,8 @@ struct CheckConfig {
 }
 
 /// The outcome for one feature, from best to worst.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 enum Verdict {
     Supported,
     NeedsWaiver,
@@ -64,26 +58,38 @@ fn features() -> impl Iterator<Item = (&'static str, Option<KeyKind>)> {
 }
 
 /// Prints a line for each feature, and returns the exit code of the worst one.
-pub(crate) fn run(Command::Check(arguments): &Command) -> Result<ExitCode, BoxError> {
+pub(crate) fn check(
+    arguments: &CheckArguments,
+    printer: ResultPrinter,
+) -> Result<ExitCode, BoxError> {
     let (config, refused_pin) = read_config(&arguments.file.config)?;
     let timeout = Duration::from_secs(config.timeout_s.get());
     let hsm = HsmToken::without_login(config, refused_pin)?;
     hsm.probe()?;
-    writeln!(stdout(), "{}: {}", hsm.label(), hsm.description().unwrap_or_default())?;
+    let description = hsm.description().unwrap_or_default();
+    // Text is printed at once, because a slow device takes minutes.
+    let print_line =
+        |line: String| if printer.is_json { Ok(()) } else { writeln!(stdout(), "{line}") };
+    print_line(format!("{}: {description}", hsm.label()))?;
+    let mut results = Vec::new();
     let wanted = &arguments.features;
     let mut worst = Verdict::Supported;
     for (name, kind) in features() {
         if wanted.is_empty() || wanted.iter().any(|wanted| wanted == name) {
             let trial = kind.map_or_else(|| hsm.try_sealing(), |kind| hsm.try_signing(kind));
             let (verdict, text) = describe(trial, timeout);
-            writeln!(stdout(), "{name:<20}{text}")?;
+            print_line(format!("{name:<20}{text}"))?;
+            results.push(json!({ "feature": name, "verdict": verdict, "detail": text }));
             worst = worst.max(verdict);
         }
     }
+    if printer.is_json {
+        printer.print(&json!({ "hsm": description, "features": results }), "")?;
+    }
     Ok(ExitCode::from(match worst {
         Verdict::Supported => 0,
-        Verdict::NeedsWaiver => 3,
-        Verdict::Unsupported => 4,
+        Verdict::NeedsWaiver => 10,
+        Verdict::Unsupported => 11,
         Verdict::Failed => 1,
     }))
 }

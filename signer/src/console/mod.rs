@@ -16,12 +16,19 @@ pub(crate) mod restore;
 pub(crate) mod sealing;
 pub(crate) mod setup;
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
+use std::{
+    collections::BTreeMap,
+    io::{Write as _, stdout},
+    path::Path,
+    sync::Arc,
+    time::SystemTime,
+};
 
 use strongroom_domain::{
-    Event, KeyId, SignerId, Stream, Timestamp,
+    Event, IdOrLabel, KeyId, SignerId, Stream, Timestamp, UserId, WalletId,
     audit::VerifiedState,
     key::{ActiveKey, BackedUp, KeyEvent},
+    labels::LabelTarget,
 };
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{IfExists, Sealer, write_durably};
@@ -30,6 +37,22 @@ use strongroom_signer::{
 };
 
 use crate::{BoxError, pinned_genesis};
+
+/// Prints a command's result to standard output, as text or as JSON.
+#[derive(Clone, Copy)]
+pub(crate) struct ResultPrinter {
+    pub(crate) is_json: bool,
+}
+
+impl ResultPrinter {
+    pub(crate) fn print(self, value: &serde_json::Value, text: &str) -> Result<(), BoxError> {
+        Ok(if self.is_json {
+            writeln!(stdout(), "{value:#}")
+        } else {
+            writeln!(stdout(), "{text}")
+        }?)
+    }
+}
 
 /// A signer's unlocked identity and verified log state, as a subcommand uses them.
 pub(crate) struct OpenedSigner {
@@ -78,6 +101,29 @@ impl OpenedSigner {
             return Err("according to the log this signer doesn't hold that share".into());
         }
         Ok(share)
+    }
+
+    /// Returns the wallet that `reference` names in this signer's own copy of the log.
+    fn find_wallet(&self, reference: &IdOrLabel) -> Result<WalletId, BoxError> {
+        let state = self.verified.state();
+        let wallets =
+            state.wallets.keys().map(|id| (*id, state.labels.get(LabelTarget::Wallet(*id))));
+        Ok(reference.resolve("wallet", wallets)?)
+    }
+
+    /// Like [`Self::find_wallet`], for a key, which also goes by the labels of its wallets.
+    fn find_key(&self, reference: &IdOrLabel) -> Result<KeyId, BoxError> {
+        let state = self.verified.state();
+        let labeled = state.wallets.iter().filter_map(|(id, wallet)| {
+            Some((wallet.active().ok()?.key, state.labels.get(LabelTarget::Wallet(*id))))
+        });
+        Ok(reference.resolve("key", labeled.chain(state.keys.keys().map(|id| (*id, None))))?)
+    }
+
+    /// Like [`Self::find_wallet`], for a user. The log has no names of users.
+    fn find_user(&self, reference: &IdOrLabel) -> Result<UserId, BoxError> {
+        let users = self.verified.state().governance.in_force()?.users.keys();
+        Ok(reference.resolve("user", users.map(|id| (*id, None::<&str>)))?)
     }
 
     /// Returns a key that the log shows as generated, even if it is quarantined.

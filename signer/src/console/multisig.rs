@@ -1,4 +1,4 @@
-//! `strongroom-signer offline`: a standalone multisig cosigner on an air-gapped host.
+//! `strongroom-signer multisig`: a standalone multisig cosigner on an air-gapped host.
 //!
 //! Unlike an air-gapped signer, it doesn't follow the event log: it works from a wallet descriptor
 //! and PSBTs alone. The key's mnemonic is shown once, on a terminal, and the user must type a
@@ -12,6 +12,7 @@ use std::{
 
 use bitcoin::base64::{Engine as _, prelude::BASE64_STANDARD};
 use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
 use strongroom_chains::bitcoin::{
     Chain,
     multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType},
@@ -28,34 +29,65 @@ use strongroom_signer::{
 };
 use zeroize::Zeroizing;
 
-use super::read_file;
+use super::{ResultPrinter, read_file};
 use crate::BoxError;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Create a key in an encrypted file, and show its mnemonic once. That is the only backup
-    New(File),
-    /// Restore a key from its mnemonic
+    /// Create a key, and show its mnemonic once.
+    ///
+    /// The key is stored in an encrypted file. The mnemonic is its only backup.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig create --data /media/key --passphrase-file \
+        /media/passphrase")]
+    Create(File),
+    /// Restore a key from its mnemonic.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig restore --data /media/key --passphrase-file \
+        /media/passphrase")]
     Restore(File),
-    /// Print an account's extended public key, for use in a wallet descriptor
+    /// Print an account's extended public key.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig xpub --data /media/key --passphrase-file \
+        /media/passphrase --path 48h/0h/0h/2h")]
     Xpub(Account),
-    /// Review a PSBT, and sign it after confirmation
+    /// Review a PSBT, and sign it after confirmation.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig sign --data /media/key --passphrase-file \
+        /media/passphrase --network bitcoin --descriptor wallet.descriptor --psbt \
+        unsigned.psbt --out signed.psbt")]
     Sign(Sign),
-    /// Review the cosigners of a new key, and sign a proof of possession after confirmation
+    /// Review a key's cosigners, and sign a proof of possession.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig prove --data /media/key --passphrase-file \
+        /media/passphrase --message message")]
     Prove(Prove),
-    /// Print a wallet's descriptor, for every host and wallet application that uses it. Needs no
-    /// key
+    /// Print a wallet's descriptor.
+    ///
+    /// Every host and wallet application that uses the wallet needs it. Needs no key.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig descriptor --network bitcoin --script-type p2wsh \
+        --threshold 2 --key XPUB --key XPUB --key XPUB")]
     Descriptor(Wallet),
-    /// Print a wallet address, to compare it with another host's. Needs no key
+    /// Print a wallet address, to compare with another host's.
+    ///
+    /// Needs no key.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig address --network bitcoin --descriptor wallet.descriptor \
+        --index 0")]
     Address(Address),
-    /// Combine the signed PSBTs of a transaction, and print the final transaction in hex. Needs no
-    /// key
+    /// Combine signed PSBTs, and print the transaction in hex.
+    ///
+    /// Needs no key.
+    #[command(after_help = "Example:\n  \
+        strongroom-signer multisig combine --network bitcoin --descriptor wallet.descriptor \
+        --psbt zurich.psbt --psbt oslo.psbt")]
     Combine(Combine),
 }
 
 #[derive(Args)]
 pub(crate) struct File {
-    /// The key's directory. `new` and `restore` create it
+    /// The key's directory. `create` and `restore` create it
     #[arg(long)]
     data: PathBuf,
     /// File with the passphrase that encrypts the key, mode 0600
@@ -163,25 +195,30 @@ pub(crate) struct Combine {
     psbts: Vec<PathBuf>,
 }
 
-pub(crate) fn offline(command: &Command) -> Result<(), BoxError> {
-    match command {
-        Command::New(file) => new(file),
-        Command::Restore(file) => restore(file),
-        Command::Xpub(account) => {
-            let key = open(&account.file)?;
-            writeln!(stdout(), "{}", key.expression(&account.path)?)?;
-            Ok(())
-        }
-
-        Command::Sign(arguments) => sign(arguments),
-        Command::Prove(arguments) => prove(arguments),
-        Command::Descriptor(wallet) => descriptor(wallet),
-        Command::Address(arguments) => address(arguments),
-        Command::Combine(arguments) => combine(arguments),
+impl Command {
+    /// Returns whether the command prompts on standard output.
+    pub(crate) const fn is_interactive(&self) -> bool {
+        matches!(self, Self::Create(_) | Self::Restore(_) | Self::Sign(_))
     }
 }
 
-fn descriptor(wallet: &Wallet) -> Result<(), BoxError> {
+pub(crate) fn run(command: &Command, printer: ResultPrinter) -> Result<(), BoxError> {
+    match command {
+        Command::Create(file) => new(file),
+        Command::Restore(file) => restore(file),
+        Command::Xpub(account) => {
+            let key = open(&account.file)?.expression(&account.path)?.to_string();
+            printer.print(&json!({ "key": key }), &key)
+        }
+        Command::Sign(arguments) => sign(arguments),
+        Command::Prove(arguments) => prove(arguments),
+        Command::Descriptor(wallet) => descriptor(wallet, printer),
+        Command::Address(arguments) => address(arguments, printer),
+        Command::Combine(arguments) => combine(arguments, printer),
+    }
+}
+
+fn descriptor(wallet: &Wallet, printer: ResultPrinter) -> Result<(), BoxError> {
     let script_type = match wallet.script_type {
         ScriptTypeArgument::P2wsh => ScriptType::P2wsh,
         ScriptTypeArgument::P2tr => ScriptType::P2tr,
@@ -191,27 +228,24 @@ fn descriptor(wallet: &Wallet) -> Result<(), BoxError> {
     let keys = wallet.keys.iter().map(|key| KeyExpression::import(key, script_type, &[chain]));
     let descriptor =
         Descriptor::new(script_type, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
-    if wallet.branches {
-        for branch in descriptor.export_branches(kind) {
-            writeln!(stdout(), "{branch}")?;
-        }
+    let lines = if wallet.branches {
+        descriptor.export_branches(kind).to_vec()
     } else {
-        writeln!(stdout(), "{}", descriptor.export(kind))?;
-    }
-    Ok(())
+        vec![descriptor.export(kind)]
+    };
+    printer.print(&json!({ "descriptors": lines }), &lines.join("\n"))
 }
 
-fn address(arguments: &Address) -> Result<(), BoxError> {
+fn address(arguments: &Address, printer: ResultPrinter) -> Result<(), BoxError> {
     let chain = Chain::for_network(arguments.wallet.network)?;
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let path = AddressPath { branch, index: arguments.index };
     let address = arguments.wallet.read()?.address(chain, path);
     let address = address.ok_or("the index must be below 2147483648")?;
-    writeln!(stdout(), "{address}")?;
-    Ok(())
+    printer.print(&json!({ "address": address }), address.as_str())
 }
 
-fn combine(arguments: &Combine) -> Result<(), BoxError> {
+fn combine(arguments: &Combine, printer: ResultPrinter) -> Result<(), BoxError> {
     let chain = Chain::for_network(arguments.wallet.network)?;
     let wallet = arguments.wallet.read()?;
     let psbts = arguments.psbts.iter().map(|path| decode_psbt(read_file(path)?));
@@ -225,8 +259,8 @@ fn combine(arguments: &Combine) -> Result<(), BoxError> {
         signatures.extend(unsigned.partials(psbt)?);
     }
     let signed = unsigned.combine(&signatures)?;
-    writeln!(stdout(), "{}", hex::encode(signed.raw.as_slice()))?;
-    Ok(())
+    let transaction = hex::encode(signed.raw.as_slice());
+    printer.print(&json!({ "transaction": transaction }), &transaction)
 }
 
 fn open(file: &File) -> Result<Cosigner, BoxError> {
@@ -315,7 +349,7 @@ fn prove(arguments: &Prove) -> Result<(), BoxError> {
     }
     let digest = proof_of_possession::digest(&proving.message);
     let signature = key.prove(&proving.descriptor, proving.epoch, digest)?;
-    let proof = serde_json::json!({
+    let proof = json!({
         "place": key_index.saturating_add(1), "signature": hex::encode(signature),
     });
     writeln!(stdout(), "{proof}")?;

@@ -1,4 +1,4 @@
-//! `strongroom-signer restore` and `drill`: rebuild an MPC key share from the security officers'
+//! `strongroom-signer share restore` and `drill`: rebuild an MPC key share from the security officers'
 //! backup shards, or test that the shards would rebuild it.
 //!
 //! A restored share never signs. It only lets the signer join a reshare (a *change*), which gives
@@ -13,7 +13,7 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, KeyId, UserId, approval_message,
+    Bytes, IdOrLabel, UserId, approval_message,
     key::{ActiveKey, BackedUp, Protocol, RecoveryDrilled},
 };
 use strongroom_shards::{BackupShards, rebuild, typing};
@@ -26,21 +26,21 @@ use crate::BoxError;
 pub(crate) struct RestoreArguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's ID
+    /// The key's ID, or the label of its wallet
     #[arg(long)]
-    key: KeyId,
+    key: IdOrLabel,
 }
 
 #[derive(Args)]
 pub(crate) struct DrillArguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's ID
+    /// The key's ID, or the label of its wallet
     #[arg(long)]
-    key: KeyId,
-    /// The output file for the signer's confirmation. It is not secret. Submit it to
-    /// `POST /api/v1/keys/{key}/drills`
-    #[arg(long)]
+    key: IdOrLabel,
+    /// The output file for the signer's confirmation. It is not secret. Submit it with
+    /// `strongroom key record-drill`
+    #[arg(long = "out", value_name = "FILE")]
     confirmation: PathBuf,
 }
 
@@ -50,7 +50,8 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), BoxError> {
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     // Taking the journal lock ensures that the signer isn't running.
     let _journal = SigningHistory::open(&opened.config.data.join("journal"))?;
-    let active = opened.active(arguments.key)?;
+    let key = opened.find_key(&arguments.key)?;
+    let active = opened.active(key)?;
     let (backup, participant) = approved_backup(&opened, active)?;
     let name = opened.share_name(active);
     let protocol = active.plan.protocol;
@@ -74,9 +75,8 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), BoxError> {
     name.store_restored(&opened.sealer, &opened.config.data, &scalar)?;
     writeln!(
         stdout(),
-        "restored share {participant} of key {}, epoch {}. Start the signer: the approved change then \
+        "restored share {participant} of key {key}, epoch {}. Start the signer: the approved change then \
          creates new shares for all participants",
-        arguments.key,
         active.epoch
     )?;
     Ok(())
@@ -113,7 +113,8 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), BoxError> {
     // Don't drop root privileges, because the signer's user may not be able to write to the output
     // directory.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
-    let active = opened.active(arguments.key)?;
+    let key = opened.find_key(&arguments.key)?;
+    let active = opened.active(key)?;
     let me = opened.id();
     let backup = active.backups.get(&me).filter(|backup| backup.epoch == active.epoch);
     let backup =
@@ -136,7 +137,7 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), BoxError> {
         signature: Bytes::default(),
     };
     let log = opened.verified.state().governance.in_force()?.log;
-    let text = approval_message::drill(log, arguments.key, &drill);
+    let text = approval_message::drill(log, key, &drill);
     drill.signature = opened.identity.sign_text(&text);
     write_json(&arguments.confirmation, &drill)?;
     let path = arguments.confirmation.display();

@@ -1,16 +1,12 @@
 //! Manages the *sealing* key, which encrypts the signer's files at rest.
 //!
-//! `strongroom-signer reseal` re-encrypts the files under another key, and `wrapping-key` creates a
+//! `strongroom-signer reseal` re-encrypts the files under another key, and `hsm create-wrapping-key` creates a
 //! sealing key in the HSM. At startup, the signer waits in [`unlock`] until the key is available.
 
-use std::{
-    io::{Write, stdout},
-    path::PathBuf,
-    thread,
-    time::Duration,
-};
+use std::{path::PathBuf, thread, time::Duration};
 
 use clap::Args;
+use serde_json::json;
 use strongroom_keystore::{KeyStores, Sealing};
 use strongroom_secrets::{Reseal, Sealer};
 use strongroom_signer::{
@@ -19,7 +15,7 @@ use strongroom_signer::{
     signing_history::SigningHistory,
 };
 
-use super::files::SignerConfigFile;
+use super::{ResultPrinter, files::SignerConfigFile};
 use crate::BoxError;
 
 /// The pause between attempts while the key is unavailable.
@@ -30,8 +26,8 @@ pub(crate) struct ResealArguments {
     #[command(flatten)]
     file: SignerConfigFile,
     /// The new `signer.toml`, whose `[sealing]` names the new key
-    #[arg(long)]
-    to: PathBuf,
+    #[arg(long, value_name = "FILE")]
+    new_config: PathBuf,
 }
 
 /// A difference between two configurations that one run of `reseal` can't bridge.
@@ -50,8 +46,8 @@ enum IncompatibleConfigs {
 
 /// Re-encrypts the signer's files under the new key. After a crash, each file decrypts with one of
 /// the two keys, and rerunning the command resumes.
-pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), BoxError> {
-    let to = Config::read(&arguments.to)?;
+pub(crate) fn reseal(arguments: &ResealArguments, printer: ResultPrinter) -> Result<(), BoxError> {
+    let to = Config::read(&arguments.new_config)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
     check_compatible(&from, &to)?;
@@ -64,9 +60,9 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), BoxError> {
     let old_key = stores.clone().with_kms(from.kms.as_ref())?.source(&from.sealing)?;
     let new_key = stores.with_kms(to.kms.as_ref())?.source(&to.sealing)?;
     let files = Reseal::begin(&from.data, &old_key, &new_key)?.finish()?;
-    let to = arguments.to.display();
-    writeln!(stdout(), "encrypted {files} files with the new key. Start the signer with {to} now")?;
-    Ok(())
+    let to = arguments.new_config.display();
+    let text = format!("encrypted {files} files with the new key. Start the signer with {to} now");
+    printer.print(&json!({ "files": files }), &text)
 }
 
 /// Checks that one process can use both configurations: the same data directory, and at most one
@@ -93,7 +89,10 @@ fn check_compatible(from: &Config, to: &Config) -> Result<(), IncompatibleConfig
 }
 
 /// Generates the AES-256 key that `hsm_key` in `[sealing]` names.
-pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), BoxError> {
+pub(crate) fn create_wrapping_key(
+    file: &SignerConfigFile,
+    printer: ResultPrinter,
+) -> Result<(), BoxError> {
     let config = file.read_as_owner()?;
     let Sealing::Hsm(label) = &config.sealing else {
         return Err("signer.toml has no hsm_key in [sealing]".into());
@@ -102,8 +101,8 @@ pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), BoxErro
     let Some(hsm) = stores.hsm else { return Err("signer.toml has no [hsm]".into()) };
     let name = label.clone();
     let created = hsm.run(move |hsm| hsm.create_wrapping_key(&name))?;
-    writeln!(stdout(), "created the AES-256 key \"{label}\" with the id {}", created.id)?;
-    Ok(())
+    let text = format!("created the AES-256 key \"{label}\" with the id {}", created.id);
+    printer.print(&json!({ "label": label, "id": created.id.to_string() }), &text)
 }
 
 /// Decrypts the signer's identity, and returns it with the sealer for its other files. Retries

@@ -1,29 +1,37 @@
-//! `strongroom-signer setup` and `pin`: the two commands that prepare a signer for its first start.
+//! `strongroom-signer init` and `trust`: the two commands that prepare a signer for its first start.
 //!
-//! `setup` creates the signer's identity and an *enrollment file* with its public keys and address,
-//! which a quorum uses to enroll it. `pin` then stores the *pin*: the genesis hash of the event log
+//! `init` creates the signer's identity and an *enrollment file* with its public keys and address,
+//! which a quorum uses to enroll it. `trust` then stores the *pin*: the genesis hash of the event log
 //! to follow, and the server's TLS key.
 
 use std::{
     fs::{self, File, Permissions},
-    io::{self, Write, stdout},
+    io::{self, IsTerminal as _, Write, stderr, stdout},
     os::unix::fs::{MetadataExt, PermissionsExt, lchown},
     path::{Path, PathBuf},
 };
 
 use clap::Args;
 use serde_json::json;
-use strongroom_domain::governance::{LogPin, TlsPublicKey};
+use strongroom_domain::{
+    UserId,
+    governance::{LogPin, TlsPublicKey},
+};
 use strongroom_secrets::{IfExists, Secret, make_private_directory, write_durably};
 use strongroom_signer::{
+    airgap::seed::SeedSource,
     identity::{ENROLLMENT_FILE, Identity, check_name},
     journal::Journal,
     log_copy::LogCopy,
     transport::PinnedServers,
 };
+use strongroom_transport::codes::{LARGEST, draw};
 use zeroize::Zeroizing;
 
-use super::files::{DEFAULT_CONFIG, SignerConfigFile, SignerDirectory};
+use super::{
+    ResultPrinter,
+    files::{DEFAULT_CONFIG, SignerConfigFile, SignerDirectory},
+};
 use crate::{BoxError, GENESIS_FILE, pinned_genesis};
 
 const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
@@ -31,7 +39,7 @@ const DEFAULT_PORT: u16 = 3010;
 const DEFAULT_HALT_PORT: u16 = 3011;
 
 #[derive(Args)]
-pub(crate) struct SetupArguments {
+pub(crate) struct InitArguments {
     /// A human-readable name, such as zurich-1
     name: String,
     /// The address at which the server reaches this signer. Defaults to this host's name
@@ -43,6 +51,26 @@ pub(crate) struct SetupArguments {
     halt_address: Option<String>,
     #[command(flatten)]
     file: SignerConfigFile,
+    /// For an air-gapped signer: its data directory, created if it doesn't exist
+    #[arg(long, value_name = "DIRECTORY", requires = "custodians")]
+    #[arg(conflicts_with_all = ["address", "halt_address", "config"])]
+    data: Option<PathBuf>,
+    /// For an air-gapped signer: the user ID of a custodian, any two of whom can unlock it. Repeat
+    /// for each custodian
+    #[arg(long = "custodian", value_name = "USER", requires = "data")]
+    custodians: Vec<UserId>,
+    /// For an air-gapped signer: mix 99 dice rolls into the key generation
+    #[arg(long, conflicts_with = "restore", requires = "data")]
+    dice: bool,
+    /// For an air-gapped signer: restore it from its mnemonic, entered interactively
+    #[arg(long, requires = "data")]
+    restore: bool,
+}
+
+impl InitArguments {
+    pub(crate) const fn is_air_gapped(&self) -> bool {
+        self.data.is_some()
+    }
 }
 
 #[derive(Args)]
@@ -62,9 +90,12 @@ pub(crate) struct PinArguments {
     directory: SignerDirectory,
 }
 
-/// Runs `setup`. It creates the enrollment file first, so that it never generates an identity whose
+/// Runs `init`. It creates the enrollment file first, so that it never generates an identity whose
 /// enrollment file can't be written.
-pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), BoxError> {
+pub(crate) fn init(arguments: &InitArguments, printer: ResultPrinter) -> Result<(), BoxError> {
+    if let Some(data) = &arguments.data {
+        return init_air_gapped(arguments, data);
+    }
     check_name(&arguments.name)?;
     let path = format!("{}.enrollment", arguments.name);
     // A run that failed after switching to the signer's user couldn't remove its empty enrollment
@@ -78,19 +109,32 @@ pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), BoxError> {
         // Report the original error, not a failed cleanup.
         let _ = fs::remove_file(&path);
     })?;
-    writeln!(
-        stdout(),
+    let text = format!(
         "enrollment file: {path}\nfingerprint: {fingerprint}\n\
          Give the enrollment file to the server's operator and the security officers, and tell the approvers its fingerprint by telephone."
-    )?;
+    );
+    printer.print(&json!({ "enrollment_file": path, "fingerprint": fingerprint }), &text)
+}
+
+fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxError> {
+    let source = match (arguments.restore, arguments.dice) {
+        (true, _) => SeedSource::Steel,
+        (false, true) => SeedSource::Dice,
+        (false, false) => SeedSource::Host,
+    };
+    let enrollment = super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
+    create_records(data)?;
+    writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
+    writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
+    if stdout().is_terminal() {
+        // Data leaves an air-gapped host only as QR codes, never on storage media.
+        writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
+    }
     Ok(())
 }
 
 /// Creates the signer's files, writes its enrollment file, and returns the enrollment file's fingerprint.
-fn create_signer(
-    arguments: &SetupArguments,
-    mut enrollment_file: File,
-) -> Result<String, BoxError> {
+fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result<String, BoxError> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
     let halt_port = arguments.halt_address.as_deref().map_or(Ok(DEFAULT_HALT_PORT), port_of)?;
     if port == halt_port {
@@ -120,7 +164,7 @@ fn create_signer(
 
 /// Creates the empty journal and log copy, without which a signer refuses to start. After a crash
 /// here, empty the data directory and start over.
-pub(crate) fn create_records(data: &Path) -> Result<(), BoxError> {
+fn create_records(data: &Path) -> Result<(), BoxError> {
     Journal::create(&data.join("journal"))?;
     Ok(LogCopy::create(&data.join("log.jsonl"))?)
 }
@@ -185,29 +229,29 @@ fn chown_to_match(data: &Path, file: &Path) -> io::Result<()> {
     lchown(file, Some(directory.uid()), Some(directory.gid()))
 }
 
-/// Runs `pin`, which either pins the log for the first time or trusts a new server key.
-pub(crate) fn pin(arguments: &PinArguments) -> Result<(), BoxError> {
+/// Runs `trust`, which either pins the log for the first time or trusts a new server key.
+pub(crate) fn pin(arguments: &PinArguments, printer: ResultPrinter) -> Result<(), BoxError> {
     let data = arguments.directory.enter_as_owner()?;
     if !data.join(ENROLLMENT_FILE).exists() {
         let data = data.display();
-        return Err(format!("{data} has no signer: run `strongroom-signer setup` first").into());
+        return Err(format!("{data} has no signer: run `strongroom-signer init` first").into());
     }
     match (arguments.pin, arguments.server) {
-        (Some(pin), _) => pin_log(&data, pin),
-        (None, Some(key)) => pin_server(&data, key, arguments.only),
+        (Some(pin), _) => pin_log(&data, pin, printer),
+        (None, Some(key)) => pin_server(&data, key, arguments.only, printer),
         (None, None) => Err("add the pin, or --server".into()),
     }
 }
 
 /// Stores the initial pin. This is allowed only once, so that an old pin can't reinstate a revoked
 /// server key.
-fn pin_log(data: &Path, pin: LogPin) -> Result<(), BoxError> {
+fn pin_log(data: &Path, pin: LogPin, printer: ResultPrinter) -> Result<(), BoxError> {
     let genesis_file = data.join(GENESIS_FILE);
     if genesis_file.try_exists()? {
         let genesis = pinned_genesis(data)?;
         let reason = format!(
             "this signer already follows the log {genesis}. For a new key of its server, \
-             use `pin --server KEY`"
+             use `trust --server KEY`"
         );
         return Err(reason.into());
     }
@@ -215,12 +259,16 @@ fn pin_log(data: &Path, pin: LogPin) -> Result<(), BoxError> {
     // Write this last, because systemd starts the signer when the file appears. After a crash
     // before this point, the command can be rerun.
     write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
-    writeln!(stdout(), "pinned {pin}")?;
-    Ok(())
+    printer.print(&json!({ "pin": pin.to_string() }), &format!("pinned {pin}"))
 }
 
 /// Trusts a new server TLS key. With `is_only`, also revokes all others.
-fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), BoxError> {
+fn pin_server(
+    data: &Path,
+    key: TlsPublicKey,
+    is_only: bool,
+    printer: ResultPrinter,
+) -> Result<(), BoxError> {
     pinned_genesis(data)?;
     let servers = PinnedServers::new(data);
     if is_only {
@@ -228,8 +276,7 @@ fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), BoxEr
     } else {
         servers.add(key)?;
     }
-    for pinned in servers.read()? {
-        writeln!(stdout(), "accepts the server's key {pinned}")?;
-    }
-    Ok(())
+    let keys: Vec<_> = servers.read()?.iter().map(ToString::to_string).collect();
+    let lines: Vec<_> = keys.iter().map(|key| format!("accepts the server's key {key}")).collect();
+    printer.print(&json!({ "server_keys": keys }), &lines.join("\n"))
 }

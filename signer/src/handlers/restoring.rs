@@ -40,7 +40,7 @@ impl Signer {
         let name = self.share_name(active.plan.key, active.epoch);
         if !name.path(&self.directory).exists() {
             let reason = "restore this signer's share from its backup first (`strongroom-signer \
-                           restore`)";
+                           share restore`)";
             return Err(unavailable(reason));
         }
         Ok(name.load_scalar(&self.sealer, &self.directory, active.plan.protocol)?)

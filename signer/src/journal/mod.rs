@@ -102,6 +102,28 @@ struct State {
     stopped: Option<String>,
 }
 
+fn read_content(path: &Path, bytes: &[u8]) -> Result<line::Content, JournalError> {
+    line::read(bytes).map_err(|corruption| JournalError::Corrupt {
+        path: path.to_owned(),
+        offset: corruption.offset,
+        what: corruption.reason,
+    })
+}
+
+fn decode<R: DeserializeOwned>(
+    path: &Path,
+    content: &line::Content,
+) -> Result<Vec<R>, JournalError> {
+    let records = content.records.iter().map(|(offset, json)| {
+        serde_json::from_str(json).map_err(|_shape| JournalError::Corrupt {
+            path: path.to_owned(),
+            offset: *offset,
+            what: "this version doesn't know this kind of record",
+        })
+    });
+    records.collect()
+}
+
 impl Journal {
     /// Creates an empty journal, failing if the file exists.
     ///
@@ -141,16 +163,8 @@ impl Journal {
         }
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(io_error("read"))?;
-        let corrupt = |offset, what| JournalError::Corrupt { path: path.to_owned(), offset, what };
-        let content = line::read(&bytes)
-            .map_err(|corruption| corrupt(corruption.offset, corruption.reason))?;
-        let mut records = Vec::with_capacity(content.records.len());
-        for (offset, json) in &content.records {
-            let record = serde_json::from_str(json).map_err(|_shape| {
-                corrupt(*offset, "this version doesn't know this kind of record")
-            })?;
-            records.push(record);
-        }
+        let content = read_content(path, &bytes)?;
+        let records = decode(path, &content)?;
         let cut = (content.end < bytes.len()).then(|| TornWrite {
             offset: content.end,
             bytes: bytes.len().saturating_sub(content.end),
@@ -172,6 +186,33 @@ impl Journal {
         let state = Mutex::new(state);
         let journal = Self { path, state, written: Condvar::new() };
         Ok(OpenedJournal { journal, records, cut })
+    }
+
+    /// Reads a journal without locking or repairing it, so its owner can keep running. A write in
+    /// progress is ignored like a torn one. Every append to the returned journal fails.
+    pub fn open_read_only<R: DeserializeOwned>(
+        path: &Path,
+    ) -> Result<OpenedJournal<R>, JournalError> {
+        let bytes = fs::read(path).map_err(|source| JournalError::Io {
+            step: "read",
+            path: path.to_owned(),
+            source,
+        })?;
+        let content = read_content(path, &bytes)?;
+        let records = decode(path, &content)?;
+        let count = count(records.len());
+        let stopped = Some("it was opened read-only".to_owned());
+        let state = State {
+            file: None,
+            queued: Vec::new(),
+            accepted: count,
+            durable: count,
+            batch: content.batch,
+            stopped,
+        };
+        let journal =
+            Self { path: path.to_owned(), state: Mutex::new(state), written: Condvar::new() };
+        Ok(OpenedJournal { journal, records, cut: None })
     }
 
     /// Atomically replaces all records with `records`, plus a duplicate of the last one. Does

@@ -1,5 +1,5 @@
 //! Stores a standalone multisig cosigner's key in a passphrase-encrypted file, for the
-//! `strongroom-signer offline` commands. The mnemonic is the key's only backup.
+//! `strongroom-signer multisig` commands. The mnemonic is the key's only backup.
 
 use std::path::Path;
 

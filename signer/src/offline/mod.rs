@@ -1,4 +1,4 @@
-//! A standalone multisig cosigner on an air-gapped host, used by the `strongroom-signer offline`
+//! A standalone multisig cosigner on an air-gapped host, used by the `strongroom-signer multisig`
 //! commands.
 //!
 //! Its key is kept in an encrypted file, and it signs PSBTs after its owner has reviewed them.

@@ -1,4 +1,4 @@
-//! Tests the standalone multisig cosigner behind `strongroom-signer offline`, which keeps its key
+//! Tests the standalone multisig cosigner behind `strongroom-signer multisig`, which keeps its key
 //! in an encrypted file on an air-gapped host: key storage and derivation, PSBT signing, and the
 //! review that the operator sees before signing.
 

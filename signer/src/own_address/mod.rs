@@ -1,4 +1,4 @@
-//! Independent address verification for `strongroom-signer address`.
+//! Independent address verification for `strongroom-signer verify-address`.
 //!
 //! Derives an address from this signer's own key or share and compares it with the log. Users can
 //! thus verify a deposit address even if a compromised server displays a false one or writes one to

@@ -30,7 +30,7 @@ use strongroom_domain::{
 
 use crate::{
     arrivals::{Arrival, ArrivalMark, KnownArrivals},
-    journal::{Journal, JournalError},
+    journal::{Journal, JournalError, OpenedJournal},
 };
 
 pub use bans::BannedParticipant;
@@ -226,7 +226,16 @@ impl HistoryIndex {
 impl SigningHistory {
     /// Opens and locks the journal at `path`, and replays its records.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
-        let opened = Journal::open::<JournalRecord>(path)?;
+        Journal::open(path).map(Self::replay)
+    }
+
+    /// Like [`Self::open`], but works while the signer runs. Nothing can be recorded in the result,
+    /// so it can never permit a signature.
+    pub fn open_read_only(path: &Path) -> Result<Self, JournalError> {
+        Journal::open_read_only(path).map(Self::replay)
+    }
+
+    fn replay(opened: OpenedJournal<JournalRecord>) -> Self {
         if let Some(cut) = opened.cut {
             tracing::warn!(
                 bytes = cut.bytes,
@@ -275,7 +284,7 @@ impl SigningHistory {
             written_signed_head,
             ..HeadMetadata::default()
         });
-        Ok(Self { journal: opened.journal, index, cosigned, rolled_back, known_arrivals, reading })
+        Self { journal: opened.journal, index, cosigned, rolled_back, known_arrivals, reading }
     }
 
     /// Compacts the journal if at least `min_unneeded` of its records are obsolete.

@@ -1,4 +1,4 @@
-//! The signer's listener, which `strongroom-signer serve` runs. Its clients are Strongroom servers
+//! The signer's listener, which `strongroom-signer run` runs. Its clients are Strongroom servers
 //! with a pinned TLS key.
 //!
 //! Each connection has a reader thread that queues requests for a fixed pool of workers. When the

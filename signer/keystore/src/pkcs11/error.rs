@@ -70,7 +70,7 @@ pub enum HsmError {
     /// No wrapping key has this label.
     #[error(
         "the HSM has no AES key with the label \"{label}\": create it with `strongroom-signer \
-         wrapping-key`"
+         hsm create-wrapping-key`"
     )]
     NoWrappingKey { label: String },
     /// Several secret keys have this label.

@@ -92,7 +92,7 @@ enum QuoteFileError {
     Parse { path: PathBuf, error: MalformedQuote },
 }
 
-/// A file of signed prices, as written by `strongroom price follow`. Replace it atomically, by
+/// A file of signed prices, as written by `strongroom price-feed`. Replace it atomically, by
 /// renaming another file, because a partially written file is an error.
 #[derive(Clone, Debug)]
 pub struct QuoteFile(PathBuf);

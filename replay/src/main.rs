@@ -10,7 +10,7 @@ use output::CommandOutput;
 use pins::PinnedLog;
 use std::process::ExitCode;
 
-/// Verifies a Strongroom log without trusting its server.
+/// Verify a Strongroom log without trusting its server.
 ///
 /// SOURCE is the server's SQLite file, an export (a file, or a directory with a manifest), `-` for
 /// an export on standard input, or a database: sqlite:PATH or postgres://USER@HOST/DATABASE. If the
@@ -27,41 +27,71 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Verify everything: hashes, order, signatures, quorums, policies, transactions and balances.
+    /// Verify everything in a log.
+    ///
+    /// It checks hashes, order, signatures, quorums, policies, transactions and balances.
+    #[command(after_help = "Example:\n  strongroom-replay verify log.jsonl --genesis SHA256")]
     Verify(PinnedLog),
-    /// Quickly verify only hashes, order and the Merkle tree. No custody rule is checked.
+    /// Quickly verify only hashes, order and the Merkle tree.
+    ///
+    /// No custody rule is checked.
+    #[command(after_help = "Example:\n  strongroom-replay chain log.jsonl --genesis SHA256")]
     Chain(PinnedLog),
-    /// Verify a log, and compare a server's read model with it. The server may be running.
+    /// Verify a log, and compare a server's projections with it.
+    ///
+    /// The server may be running.
+    #[command(after_help = "Example:\n  strongroom-replay compare log.db read.db")]
     Compare(command::compare::Compare),
-    /// Verify a log and rebuild a server's read model from it.
+    /// Verify a log, and rebuild a server's projections from it.
+    #[command(after_help = "Example:\n  strongroom-replay rebuild log.jsonl --out read.db")]
     Rebuild(command::rebuild::Rebuild),
-    /// Verify a receipt, which proves an entry or event to anyone who has the public keys of the
-    /// log and its witnesses.
+    /// Verify the receipt of an entry or event.
+    ///
+    /// A receipt proves it to anyone who has the public keys of the log and its witnesses.
+    #[command(after_help = "Example:\n  \
+        strongroom-replay receipt payout.receipt --policy log-policy")]
     Receipt(command::receipt::CheckReceipt),
-    /// Verify a client's proof-of-reserves file, or rederive a whole proof from the log.
+    /// Verify a proof of reserves, or a client's file of one.
+    ///
+    /// A whole proof is rederived from the log.
+    #[command(after_help = "Example:\n  strongroom-replay reserves client.jsonl")]
     Reserves(command::reserves::Reserves),
     /// Compare the sanctions lists in a log with their files.
+    #[command(after_help = "Example:\n  strongroom-replay lists lists log.jsonl")]
     Lists(command::lists::Lists),
-    /// Compare records that a compliance server disclosed with their commitments in a log.
+    /// Compare disclosed records with their commitments in a log.
+    #[command(after_help = "Example:\n  strongroom-replay records disclosed log.jsonl")]
     Records(command::records::Records),
     /// Verify signers' SGX remote attestations.
     #[cfg(feature = "enclaves")]
+    #[command(after_help = "Example:\n  strongroom-replay enclaves log.jsonl")]
     Enclaves(command::enclaves::Enclaves),
-    /// Reproduce an audit evidence report from the log, byte for byte.
+    /// Reproduce an evidence report from the log, byte for byte.
+    #[command(after_help = "Example:\n  \
+        strongroom-replay report log.jsonl --from 2026-01-01 --to 2026-04-01 --out q1")]
     Report(command::report::Report),
-    /// Print the witness policy that a log's governance configuration defines (C2SP tlog-policy).
+    /// Print a log's witness policy (C2SP tlog-policy).
+    #[command(after_help = "Example:\n  strongroom-replay policy log.jsonl --genesis SHA256")]
     Policy(PinnedLog),
-    /// Run a witness, which cosigns checkpoints that are consistent with those it saw before.
+    /// Run a witness, which cosigns consistent checkpoints.
+    #[command(after_help = "Example:\n  \
+        strongroom-replay witness init --key witness.key --name regulator.example/strongroom")]
     Witness(command::witness::Witness),
-    /// Explain the history of a transfer, key, signer or wallet from a verified log, for
-    /// non-technical readers.
+    /// Explain the history of a transfer, key, signer or wallet.
+    ///
+    /// It verifies the log, and is written for non-technical readers.
+    #[command(after_help = "Example:\n  strongroom-replay explain TRANSFER_ID log.jsonl")]
     Explain(command::explain::Explain),
-    /// Show the state at a position or time: balances, policy, users, wallets, keys and open
-    /// proposals.
+    /// Show the state at a position or time.
+    ///
+    /// It shows balances, policy, users, wallets, keys and open proposals.
+    #[command(after_help = "Example:\n  strongroom-replay as-of 412 log.jsonl")]
     AsOf(command::as_of::AsOf),
     /// Find the first entry at which two logs differ.
+    #[command(after_help = "Example:\n  strongroom-replay diff monday.jsonl friday.jsonl")]
     Diff(command::diff::DiffLogs),
     /// Export a log without verifying it.
+    #[command(after_help = "Example:\n  strongroom-replay export log.db --out export")]
     Export(command::export::Export),
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn exit_codes() -> String {
     let line = |fault: &Fault| format!("  {:>2}  {}", fault.exit_code(), fault.meaning());
     let lines: Vec<_> = Fault::ALL.iter().map(line).collect();
     format!(
-        "Exit codes:\n   0  no fault was found\n   2  invalid command line\n{}",
+        "Example:\n  strongroom-replay verify log.jsonl --genesis SHA256\n\nExit codes:\n   0  no fault was found\n   2  invalid command line\n{}",
         lines.join("\n")
     )
 }

@@ -47,7 +47,7 @@ impl ApprovalKey {
         let secret = sealer.open_file(&directory.join(KEY), CONTEXT)?;
         let seed = secret.expose().try_into().map_err(|_| {
             anyhow!(
-                "{} isn't an approval key: create one with `strongroom key new`",
+                "{} isn't an approval key: create one with `strongroom approval-key create`",
                 directory.display()
             )
         })?;

@@ -22,8 +22,11 @@ pub(crate) struct Witness {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Generate a witness key and print its public key for a witness policy. With `--json`, also
-    /// print the form that a governance configuration or proposal needs
+    /// Generate a witness key, and print its public key.
+    ///
+    /// The operator passes that to `strongroom governance add-witness`.
+    #[command(after_help = "Example:\n  \
+        strongroom-replay witness init --key witness.key --name regulator.example/strongroom")]
     Init {
         /// Key file to create, with mode 0600
         #[arg(long, value_name = "FILE")]
@@ -35,17 +38,23 @@ enum Action {
         #[arg(long, value_enum, default_value_t = WitnessKind::MlDsa44)]
         algorithm: WitnessKind,
     },
-    /// Print the last checkpoint that this witness cosigned, with check words
+    /// Print the last cosigned checkpoint, with check words.
     ///
     /// Custodians compare the words by phone before they let an air-gapped signer sign. This works
     /// while the witness is running.
+    #[command(after_help = "Example:\n  strongroom-replay witness head --state witness-state")]
     Head {
         /// The witness's state directory
         #[arg(long, value_name = "DIR")]
         state: PathBuf,
     },
-    /// Serve C2SP tlog-witness: POST /add-checkpoint, GET /<origin hash>/checkpoint
-    Serve {
+    /// Run the witness (C2SP tlog-witness).
+    ///
+    /// It serves POST /add-checkpoint and GET /ORIGIN_HASH/checkpoint.
+    #[command(after_help = "Example:\n  \
+        strongroom-replay witness run --key witness.key --state witness-state --log-policy \
+        log-policy")]
+    Run {
         /// The key file created by `witness init`
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
@@ -83,7 +92,7 @@ impl Witness {
                     output.print(&result, || print_line(&text));
                 }
             }
-            Action::Serve { key, state, log_policy, listen } => {
+            Action::Run { key, state, log_policy, listen } => {
                 // An attacker with write access to this directory could erase the record of what
                 // the witness cosigned.
                 make_private_directory(state).map_err(LogFinding::unreadable)?;

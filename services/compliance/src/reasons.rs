@@ -24,7 +24,7 @@ strongroom_domain::define_reasons! {
         next "Ask a compliance officer to run `strongroom-compliance data add`";
     payee_already_stored() =
         "a payee for this address already exists, and a service account can't change it",
-        next "Ask a compliance officer to run `strongroom-compliance travel payee`";
+        next "Ask a compliance officer to run `strongroom-compliance travel-rule payee`";
     personal_data_erased() =
         "this data was erased, and only a compliance officer can store it again";
     review_too_late() =
@@ -42,7 +42,7 @@ strongroom_domain::define_reasons! {
         next "Remove the list from the policy, or install a release that supports it";
     list_update_failed(list: &Label, cause: Reason) =
         "sanctions list {list} could not be updated: {cause}",
-        next "Import a current file with `strongroom-compliance lists import {list} FILE`";
+        next "Import a current file with `strongroom-compliance sanctions import {list} FILE`";
     no_newer_list_file() = "no newer file has been imported";
     list_download_failed(url: &str) = "the download from {url} failed";
     list_file_unreadable() = "the file could not be loaded";
@@ -88,7 +88,7 @@ strongroom_domain::define_reasons! {
     // The Travel Rule.
     awaiting_counterparty_contact(transfer: TransferId) =
         "transfer {transfer} is waiting for the contact at the counterparty VASP",
-        next "Send them the link that `strongroom-compliance travel link {transfer}` prints";
+        next "Send them the link that `strongroom-compliance travel-rule link {transfer}` prints";
     awaiting_transfer_broadcast(transfer: TransferId) =
         "waiting for transfer {transfer} to be broadcast";
     awaiting_transfer_confirmation(transfer: TransferId) =
@@ -99,7 +99,7 @@ strongroom_domain::define_reasons! {
     travel_data_incomplete(cause: Reason) =
         "the Travel Rule inquiry can't be sent: {cause}",
         next "Complete the client's data with `strongroom-compliance data add`, or the payee's \
-              with `strongroom-compliance travel payee`";
+              with `strongroom-compliance travel-rule payee`";
     client_identity_missing(client: ClientId) = "no identity data is stored for client {client}";
     identity_data_invalid() = "the identity data is invalid";
     token_identifier_missing(asset: Asset) =

@@ -3,18 +3,15 @@
 
 use clap::{Parser, Subcommand};
 use rand::{RngCore as _, rngs::OsRng};
-use std::{
-    error::Error,
-    io::{Write as _, stdout},
-    path::PathBuf,
-    process::ExitCode,
-};
+use serde_json::json;
+use std::{error::Error, path::PathBuf, process::ExitCode};
 use strongroom_domain::governance::TlsPublicKey;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
-    IfExists, LogOutput, Memory, harden, make_private_directory, outlive_terminal,
-    read_binary_secret, write_durably,
+    IfExists, LogOutput, make_private_directory, outlive_terminal, read_binary_secret,
+    write_durably,
 };
+use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 use strongroom_transport::{TlsKey, listening};
 use tokio::{
     net::TcpListener,
@@ -23,34 +20,35 @@ use tokio::{
 };
 use zeroize::Zeroizing;
 
-/// Guard a Lightning node, so that it pays only what the signers have signed
+/// Let a Lightning node pay only what the signers have signed.
 #[derive(Parser)]
-#[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+#[command(name = "strongroom-lightning-gate", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// The gate's configuration file.
+    #[arg(long, global = true, value_name = "FILE", default_value = "/etc/strongroom/gate.toml")]
+    config: PathBuf,
+    #[command(flatten)]
+    format: OutputFormat,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create the gate's TLS key and print the values for the server and governance configuration.
-    /// Safe to repeat
-    Init {
-        /// The configuration file, `gate.toml`
-        config: PathBuf,
-    },
-    /// Start the gate
-    Run {
-        /// The configuration file, `gate.toml`
-        config: PathBuf,
-    },
-    /// Record the outcome of a payment whose result lnd has lost
+    /// Create the gate's TLS key, and print its public values.
+    ///
+    /// The server's configuration and the policy need them. It is safe to repeat.
+    #[command(after_help = "Example:\n  strongroom-lightning-gate init")]
+    Init,
+    /// Run the gate until SIGTERM or SIGINT.
+    #[command(after_help = "Example:\n  strongroom-lightning-gate run")]
+    Run,
+    /// Record the outcome of a payment whose result lnd has lost.
+    #[command(after_help = "Example:\n  strongroom-lightning-gate settle PAYMENT_HASH unpaid")]
     Settle {
-        /// The configuration file, `gate.toml`
-        config: PathBuf,
-        /// The payment hash from the alert
+        /// The payment hash from the alert.
         payment: String,
-        /// The preimage if the payee was paid, or `unpaid` if you know that they weren't
+        /// The preimage if the payee was paid, or `unpaid` if you know that they weren't.
         result: String,
     },
 }
@@ -61,29 +59,30 @@ type BoxError = Box<dyn Error>;
 const KEY_FILE: &str = "gate.key";
 
 fn main() -> ExitCode {
-    harden(Memory::Secrets);
     tracing_subscriber::fmt().with_writer(|| LogOutput).with_ansi(false).init();
-    match execute(Arguments::parse().command) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            tracing::error!("{error}");
-            ExitCode::FAILURE
-        }
-    }
+    run_main(|arguments, stdout| {
+        execute(arguments, stdout).map_err(|error| anyhow::anyhow!("{error}"))
+    })
 }
 
-fn execute(command: Command) -> Result<(), BoxError> {
+fn execute(
+    Arguments { command, config, format }: Arguments,
+    stdout: &mut CliOutput<'_>,
+) -> Result<(), BoxError> {
+    stdout.set_format(format);
+    let config = Config::read(&config)?;
     let runtime = Runtime::new()?;
     match command {
-        Command::Init { config } => runtime.block_on(init(&Config::read(&config)?)),
-        Command::Run { config } => runtime.block_on(run(&Config::read(&config)?)),
-        Command::Settle { config, payment, result } => {
-            settle(&Config::read(&config)?, &payment, &result)
+        Command::Init => runtime.block_on(init(&config, stdout)),
+        Command::Run => runtime.block_on(run(&config)),
+        Command::Settle { payment, result } => {
+            settle(&config, &payment, &result)?;
+            Ok(stdout.report(&json!({ "payment": payment }), "Recorded the payment's outcome.")?)
         }
     }
 }
 
-async fn init(config: &Config) -> Result<(), BoxError> {
+async fn init(config: &Config, stdout: &mut CliOutput<'_>) -> Result<(), BoxError> {
     make_private_directory(&config.data)?;
     let file = config.data.join(KEY_FILE);
     if !file.exists() {
@@ -93,8 +92,9 @@ async fn init(config: &Config) -> Result<(), BoxError> {
     }
     let gate_key = TlsPublicKey(read_key(config)?.public_key());
     let (node, funding) = meet_lnd(config).await?;
-    writeln!(stdout(), "node: {node}\nfunding: {funding}\ngate_key: {gate_key}")?;
-    Ok(())
+    let result = json!({ "node": node, "funding": funding, "gate_key": gate_key.to_string() });
+    Ok(stdout
+        .report(&result, format_args!("node: {node}\nfunding: {funding}\ngate_key: {gate_key}"))?)
 }
 
 fn read_key(config: &Config) -> Result<TlsKey, BoxError> {

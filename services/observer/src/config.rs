@@ -25,7 +25,7 @@ pub struct ObserverConfig {
     pub genesis: Digest,
     /// The ID of this observer's service account.
     pub service_account: UserId,
-    /// The directory with the service account's key, as created by `strongroom key new`.
+    /// The directory with the service account's key, as created by `strongroom approval-key create`.
     pub key: PathBuf,
     /// The file with the key's passphrase. Its mode must be 0600.
     pub passphrase_file: PathBuf,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
-use strongroom_domain::UserId;
+use strongroom_domain::{IdOrLabel, UserId};
 use strongroom_secrets::{IfExists, make_private_directory, write_durably};
 use strongroom_service::clock;
 use strongroom_terminal::{CliOutput, read_file};
@@ -19,7 +19,11 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(super) enum CaseCommand {
-    /// Attach a file to a case. Only the case's assignees can see it.
+    /// Attach a file to a case.
+    ///
+    /// Only the case's assignees can see it.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance case attach CASE_ID invoice.pdf --user 6d0e7a11")]
     Attach {
         /// The case ID, as shown in the console.
         case: Uuid,
@@ -27,20 +31,27 @@ pub(super) enum CaseCommand {
         file: PathBuf,
         /// Your user ID. You must have the compliance role and be assigned to the case.
         #[arg(long)]
-        user: UserId,
+        user: IdOrLabel,
     },
-    /// Export a case for an authority, with its timeline, files and the client's data.
+    /// Export a case for an authority.
+    ///
+    /// It includes the timeline, the files and the client's data.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance case export CASE_ID --user 6d0e7a11 --out case-114")]
     Export {
         /// The case ID, as shown in the console.
         case: Uuid,
         /// Your user ID. You must have the compliance role and be assigned to the case.
         #[arg(long)]
-        user: UserId,
+        user: IdOrLabel,
         /// The directory to create.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Verify that the access log, which records who read personal data, is unaltered.
+    /// Verify that the access log is unaltered.
+    ///
+    /// It records who read personal data.
+    #[command(after_help = "Example:\n  strongroom-compliance case check-access-log")]
     CheckAccessLog,
 }
 
@@ -48,16 +59,21 @@ impl CaseCommand {
     pub(super) fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Attach { case, file, user } => {
-                let store = config.store(Some(&config.log_for(*user)?))?;
-                let cases = Cases { store: &store, user: *user, now: clock::now() };
+                let user = config.find_user(user)?;
+                let store = config.store(Some(&config.log_for(user)?))?;
+                let cases = Cases { store: &store, user, now: clock::now() };
                 let name = file.file_name().unwrap_or_default().to_string_lossy();
-                stdout.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
+                stdout.report_fields(
+                    &json!({ "record": cases.attach(*case, &name, read_file(file)?)? }),
+                )
             }
-            Self::Export { case, user, out } => export(config, *case, *user, out, stdout),
+            Self::Export { case, user, out } => {
+                export(config, *case, config.find_user(user)?, out, stdout)
+            }
             Self::CheckAccessLog => {
                 let store = config.store(None)?;
                 let days = config.log_copy()?.read(|state| store.check_access_log(state))?;
-                stdout.json(&json!({ "days": days }))
+                stdout.report_fields(&json!({ "days": days }))
             }
         }
     }
@@ -93,5 +109,5 @@ fn export(
 
     // Written last. A directory without this file is incomplete: delete it and start again.
     write_file("case.json", &serde_json::to_vec_pretty(&case)?)?;
-    stdout.json(&json!({ "subjects": client.len() }))
+    stdout.report_fields(&json!({ "subjects": client.len() }))
 }

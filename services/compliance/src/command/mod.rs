@@ -4,6 +4,8 @@
 //! that a payment is clear.
 
 mod cases;
+mod names;
+mod order;
 mod personal_data;
 mod travel;
 
@@ -12,7 +14,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use serde_json::json;
-use strongroom_terminal::{CliOutput, read_file};
+use strongroom_terminal::{CliOutput, OutputFormat, read_file};
 
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{
@@ -20,38 +22,45 @@ use crate::{
     server::{Config, serve},
 };
 
-/// Run the compliance server, and manage its sanctions lists, personal data and cases.
+/// Run the compliance server, and manage its data.
 #[derive(Parser)]
 #[command(name = "strongroom-compliance", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 pub struct ComplianceCommand {
     /// The compliance server's configuration file (TOML).
-    #[arg(long, global = true, default_value = "compliance.toml")]
+    #[arg(long, global = true, value_name = "FILE", default_value = "compliance.toml")]
     config: PathBuf,
     #[command(subcommand)]
     topic: ComplianceTopic,
+    #[command(flatten)]
+    format: OutputFormat,
 }
 
 #[derive(Subcommand)]
 enum ComplianceTopic {
     /// Run the compliance server until SIGTERM or SIGINT.
-    Serve,
+    #[command(after_help = "Example:\n  strongroom-compliance run")]
+    Run,
     /// Import sanctions lists.
     #[command(subcommand)]
-    Lists(ListsCommand),
+    Sanctions(ListsCommand),
     /// Add, export and erase personal data.
     #[command(subcommand)]
     Data(DataCommand),
     /// Manage Travel Rule data and address ownership proofs.
     #[command(subcommand)]
-    Travel(TravelCommand),
-    /// Attach files to cases, export cases, and verify the access log.
+    TravelRule(TravelCommand),
+    /// Export cases, attach files, and verify the access log.
     #[command(subcommand)]
     Case(CaseCommand),
 }
 
 #[derive(Subcommand)]
 enum ListsCommand {
-    /// Validate and import a sanctions list. The server loads it within a minute.
+    /// Validate and import a sanctions list.
+    ///
+    /// The server loads it within a minute.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance sanctions import ofac-sdn sdn_advanced.xml")]
     Import {
         /// The list: `ofac-sdn`, `un`, `eu`, `uk` or `own`.
         list: String,
@@ -64,15 +73,16 @@ enum ListsCommand {
 impl ComplianceCommand {
     /// Runs the selected command, writing its output to `stdout`.
     pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        stdout.set_format(self.format);
         let config = || Config::read(&self.config);
         match &self.topic {
-            ComplianceTopic::Serve => serve(&config()?),
+            ComplianceTopic::Run => serve(&config()?),
             ComplianceTopic::Data(data) => data.run(&self.config, stdout),
-            ComplianceTopic::Travel(travel) => travel.run(&config()?, stdout),
+            ComplianceTopic::TravelRule(travel) => travel.run(&config()?, stdout),
             ComplianceTopic::Case(case) => case.run(&config()?, stdout),
-            ComplianceTopic::Lists(ListsCommand::Import { list, file }) => {
+            ComplianceTopic::Sanctions(ListsCommand::Import { list, file }) => {
                 let read = import(&config()?.lists()?, list, &read_file(file)?)?;
-                stdout.json(&json!({
+                stdout.report_fields(&json!({
                     "sha256": read.sha256, "published": read.published,
                     "entries": read.entries.len(), "addresses": read.addresses().len(),
                     "partly_read": read.partial(),

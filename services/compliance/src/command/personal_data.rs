@@ -6,12 +6,12 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow, ensure};
-use clap::{Args, Subcommand};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{
-    ClientId, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence, policy::Label,
+    IdOrLabel, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
 };
 use strongroom_secrets::{IfExists, write_durably};
@@ -21,53 +21,74 @@ use strongroom_terminal::{CliOutput, parse_label, read_file, read_json};
 
 use crate::{
     NameIndex,
+    command::{names::PersonArguments, order::OrderCommand},
     names::compare_names,
-    private::{DirectiveSignature, Kind, OfficerDirective, Person, Record, Store, open_tables},
+    private::{DirectiveSignature, Kind, OfficerDirective, Record, Store, open_tables},
     retention::{backup_was_tested, kept_until, left_at, request_erasure},
     server::Config,
 };
 
 #[derive(Subcommand)]
 pub(super) enum DataCommand {
-    /// Store a record about a data subject, and print its commitment.
+    /// Store a record about a data subject.
     ///
-    /// The commitment is all that the log may contain of a record.
+    /// Prints its commitment, which is all that the log may contain of a record.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data add \"Aurora Capital\" --purpose identity --name \"Aurora \
+        Capital AG\" --company")]
     Add(Add),
-    /// Show the sanctions list entries that match a data subject's names.
+    /// Show the sanctions entries that match a subject's names.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data names \"Aurora Capital\" --user 6d0e7a11")]
     Names {
-        /// The data subject's ID.
-        subject: SubjectId,
+        /// The data subject's ID, or a client's label.
+        subject: IdOrLabel,
         /// Your user ID, for the access log.
         #[arg(long)]
-        user: UserId,
+        user: IdOrLabel,
     },
-    /// Export all data about a data subject, to fulfill their access request.
+    /// Export all data about a subject, for an access request.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data export \"Aurora Capital\" --user 6d0e7a11 --out export")]
     Export {
         /// The data subject's ID. For a client, this is the client ID.
-        subject: SubjectId,
+        subject: IdOrLabel,
         /// Your user ID, for the access log.
         #[arg(long)]
-        user: UserId,
+        user: IdOrLabel,
         /// The directory to create.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Erase a data subject's data at their request, except what a law requires you to retain.
+    /// Erase a data subject's data at their request.
+    ///
+    /// Data that a law requires you to retain is kept.
+    #[command(after_help = "Example:\n  strongroom-compliance data erase \"Aurora Capital\"")]
     Erase {
-        /// The data subject's ID.
-        subject: SubjectId,
+        /// The data subject's ID, or a client's label.
+        subject: IdOrLabel,
         /// The law that requires you to retain the remaining data.
         #[arg(long, default_value = "AMLR 77", value_parser = parse_label)]
         law: Label,
     },
-    /// Sign an order for a legal hold, a false positive or a disclosure. Prints the signed text.
+    /// Draft an order for the compliance quorum to sign.
+    #[command(subcommand)]
+    Order(OrderCommand),
+    /// Sign an order, and print the signed text.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data sign order.json --log LOG_ID --out anna.signature")]
     Sign(Sign),
     /// Execute an order that the compliance quorum has signed.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data execute order.json --signature anna.signature \
+        ben.signature --out disclosed")]
     Execute(Execute),
     /// Verify a restored backup by decrypting all of its records.
     ///
     /// Restore it to a separate database first. After a successful check, the server may destroy
     /// the keys that older backups need.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance data check-backup /var/tmp/private.db")]
     CheckBackup {
         /// The restored database: a file, or postgres://user@host/database.
         backup: LogLocation,
@@ -75,27 +96,27 @@ pub(super) enum DataCommand {
 }
 
 #[derive(Args)]
+#[command(group(ArgGroup::new("record").args(["names", "person"]).required(true)))]
 pub(super) struct Add {
-    /// The client's ID. The retention period starts when this client is offboarded.
-    client: ClientId,
+    /// The client's label or ID. The retention period starts when this client is offboarded.
+    client: IdOrLabel,
     /// A party related to the client, such as an owner. Default: the client.
     #[arg(long)]
     subject: Option<SubjectId>,
     /// The purpose for which the data is kept: `identity`, `travel_rule`, `contact` or `reserves`.
     #[arg(long, value_parser = purpose)]
     purpose: Purpose,
-    /// A JSON file with `names`, and optionally `born`, `country` and `is_company`. The names are
-    /// screened against sanctions lists.
-    #[arg(long, required_unless_present = "document", conflicts_with = "document")]
-    person: Option<PathBuf>,
+    // The names are screened against sanctions lists.
+    #[command(flatten)]
+    person: PersonArguments,
     /// A document to store, in any format.
-    #[arg(long)]
+    #[arg(long, group = "record")]
     document: Option<PathBuf>,
 }
 
 #[derive(Args)]
 pub(super) struct Sign {
-    /// The order: a JSON file with `hold`, `not_listed` or `disclose`.
+    /// The file that `data order` wrote.
     order: PathBuf,
     /// The log's ID, as in the governance configuration.
     #[arg(long)]
@@ -135,17 +156,28 @@ impl DataCommand {
         let config = || Config::read(config_file);
         match self {
             Self::Add(add) => add.run(&config()?, stdout),
-            Self::Names { subject, user } => names(&config()?, *subject, *user, stdout),
-            Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, stdout),
+            Self::Names { subject, user } => {
+                let config = config()?;
+                names(&config, config.find_subject(subject)?, config.find_user(user)?, stdout)
+            }
+            Self::Export { subject, user, out } => {
+                let config = config()?;
+                export(&config, config.find_subject(subject)?, config.find_user(user)?, out, stdout)
+            }
             Self::Erase { subject, law } => {
-                let store = config()?.store(None)?;
+                let config = config()?;
+                let (store, subject) = (config.store(None)?, config.find_subject(subject)?);
                 ensure!(
-                    store.private.client_of(*subject)?.is_some(),
+                    store.private.client_of(subject)?.is_some(),
                     "no data is stored for {subject}"
                 );
-                request_erasure(&store, *subject, law)?;
-                stdout.text("erasure requested: the server processes it within a minute\n")
+                request_erasure(&store, subject, law)?;
+                stdout.report(
+                    &json!({ "subject": subject }),
+                    "Requested the erasure. The server processes it within a minute.",
+                )
             }
+            Self::Order(order) => order.run(config, stdout),
             Self::Sign(sign) => sign.run(stdout),
             Self::Execute(execute) => execute.run(&config()?, stdout),
             Self::CheckBackup { backup } => check(&config()?, backup, stdout),
@@ -155,7 +187,8 @@ impl DataCommand {
 
 impl Add {
     fn run(&self, config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let subject = self.subject.unwrap_or_else(|| self.client.into());
+        let client = config.find_client(&self.client)?;
+        let subject = self.subject.unwrap_or_else(|| client.into());
         let now = clock::now();
         let purpose = self.purpose;
         let record = if let Some(path) = &self.document {
@@ -163,15 +196,15 @@ impl Add {
             record.head.file = path.file_name().map(|name| name.to_string_lossy().into_owned());
             record
         } else {
-            let person: Person = read_json(self.person.as_deref().unwrap_or(Path::new("")))?;
+            let person = self.person.read()?.context("add --name, --person or --document")?;
             Record::json(subject, purpose, Kind::Person, now, &person)?
         };
         let store = config.store(None)?;
-        let commitment = store.private.add(self.client, &record, now)?;
+        let commitment = store.private.add(client, &record, now)?;
         if record.head.kind == Kind::Person {
             compare_names(&store, subject)?;
         }
-        stdout.json(&json!({ "subject": subject, "record": commitment }))
+        stdout.report_fields(&json!({ "subject": subject, "record": commitment }))
     }
 }
 
@@ -188,7 +221,7 @@ fn names(
     store.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
     let (known_as, similar) =
         NameIndex::new(log_copy, config.lists()?).compare(&store.private, subject)?;
-    stdout.json(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
+    stdout.report_fields(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
 }
 
 /// Exports a subject's data. The log is read first, because it determines the retention periods.
@@ -216,7 +249,7 @@ fn export(
         purposes.filter(|purpose| *purpose != Purpose::Case).map(describe).collect()
     });
     let records = store.private.export(subject, &kept, out)?;
-    stdout.json(&json!({ "subject": subject, "records": records }))
+    stdout.report_fields(&json!({ "subject": subject, "records": records }))
 }
 
 impl Sign {
@@ -231,7 +264,10 @@ impl Sign {
         let key = key.public().public().clone();
         let signature = DirectiveSignature { user, key, evidence };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, IfExists::Keep)?;
-        Ok(())
+        stdout.report(
+            &json!({ "signature_file": self.out }),
+            format_args!("\nWrote {}.", self.out.display()),
+        )
     }
 }
 
@@ -244,7 +280,7 @@ impl Execute {
         let private_store = config.store(Some(&log_copy))?.private;
         let now = clock::now();
         log_copy.read(|state| order.execute(&private_store, state, &signatures, &self.out, now))?;
-        stdout.text("done\n")
+        stdout.report(&json!({ "order": order }), "Executed the order.")
     }
 }
 
@@ -262,5 +298,5 @@ fn check(config: &Config, backup: &LogLocation, stdout: &mut CliOutput<'_>) -> R
     ensure!(subjects > 0, "the backup has no personal data: is it the right database?");
     let day = private_store.day()?;
     backup_was_tested(&config.directory()?, day)?;
-    stdout.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
+    stdout.report_fields(&json!({ "subjects": subjects, "key_day": day.to_string() }))
 }

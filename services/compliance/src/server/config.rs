@@ -44,7 +44,7 @@ pub(crate) struct Config {
     /// The ID of this server's service account, which needs the role `compliance`, `observer`, or
     /// both.
     pub(super) service_account: UserId,
-    /// The directory of the service account's key, as created by `strongroom key new`.
+    /// The directory of the service account's key, as created by `strongroom approval-key create`.
     pub(super) key: PathBuf,
     /// The file that holds the key's passphrase, with mode 0600.
     pub(super) passphrase_file: PathBuf,
@@ -67,7 +67,7 @@ pub(crate) struct Config {
     #[serde(default)]
     pub(super) oracle: BTreeMap<Network, OracleConfig>,
     /// Whether to download sanctions lists from their publishers. Otherwise, import them with
-    /// `strongroom-compliance lists import`. Default: `false`.
+    /// `strongroom-compliance sanctions import`. Default: `false`.
     #[serde(default)]
     pub(super) download_lists: bool,
     /// The settings for exchanging Travel Rule messages with counterparty VASPs. Without this
@@ -224,7 +224,7 @@ pub(crate) struct TravelConfig {
     /// The country of registration, as an ISO 3166-1 alpha-2 code such as `AT`.
     pub(crate) country: Label,
     /// The path of the TLS certificate (PEM), whose public key counterparty VASPs pin.
-    /// `strongroom-compliance travel certificate` generates it.
+    /// `strongroom-compliance travel-rule certificate` generates it.
     pub(crate) certificate: PathBuf,
     /// The path of the certificate's private key (PEM), with mode 0600.
     pub(crate) key: PathBuf,

@@ -10,7 +10,7 @@ x-hardened: &hardened
 x-signer: &signer
   <<: *hardened
   image: localhost/strongroom-signer:${STRONGROOM_VERSION:-0.9.0-dev}
-  command: [serve]
+  command: [run]
   # Signers only listen. The server reaches them, and this host reaches their halt ports.
   networks: [signers]
 
@@ -18,7 +18,7 @@ services:
   server:
     <<: *hardened
     image: localhost/strongroom-server:${STRONGROOM_VERSION:-0.9.0-dev}
-    command: [serve]
+    command: [run]
     ports: ["127.0.0.1:3008:3008"]
     volumes: ["./deployment/server:/etc/strongroom", "./deployment/work:/work", "server-data:/var/lib/strongroom"]
     networks: [signers, nodes, stores]

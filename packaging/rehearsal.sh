@@ -23,7 +23,7 @@ post() {
 
 agree() {
   local name
-  for name in ben chloe; do on "$name" "strongroom approve $1 --yes" >/dev/null; done
+  for name in ben chloe; do on "$name" "strongroom approval approve $1 --yes" >/dev/null; done
 }
 
 change_users() { agree "$(post approvals "{\"subject\":{\"users\":$1}}" | field id)"; }
@@ -38,7 +38,7 @@ enroll_service_account() {
 
 # new_key DIRECTORY: creates a key on the exchange's machine, and returns its public half.
 new_key() {
-  on exchange "umask 077; mkdir $1; cd $1; openssl rand -hex 16 >passphrase; strongroom key new --out key --passphrase-file passphrase" |
+  on exchange "umask 077; mkdir $1; cd $1; openssl rand -hex 16 >passphrase; strongroom approval-key create --out key --passphrase-file passphrase --json" |
     field public_key
 }
 
@@ -85,8 +85,8 @@ country = "AT"
 certificate = "travel.pem"
 key = "travel.key"
 TOML
-  on exchange 'cd compliance; strongroom-compliance travel certificate' >/dev/null
-  as_service compliance compliance 'strongroom-compliance serve'
+  on exchange 'cd compliance; strongroom-compliance travel-rule certificate' >/dev/null
+  as_service compliance compliance 'strongroom-compliance run'
 }
 
 start_auto_approvers() {
@@ -96,11 +96,11 @@ start_auto_approvers() {
     id=$(cat /proc/sys/kernel/random/uuid)
     change_users "{\"enroll\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"auto-approvers\"],\"auto_approver\":true,
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
-    on server "cd /var/lib/strongroom; strongroom-server token issue --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
+    on server "cd /var/lib/strongroom; strongroom-server api-token create --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
     printf 'server = "http://localhost:3008"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
       on exchange "cat >$name/user.toml"
-    as_service $name $name 'strongroom approve --config user.toml --follow --ask http://127.0.0.1:8600/orders'
+    as_service $name $name 'strongroom approval auto --config user.toml --orders-url http://127.0.0.1:8600/orders'
   done
 }
 
@@ -110,11 +110,11 @@ prepare_accounting() {
   key=$(on exchange 'openssl genpkey -algorithm ed25519 -out accounting.pem; openssl pkey -in accounting.pem -pubout -outform DER | tail -c 32 | od -An -vtx1' | tr -d ' \n')
   on anna 'cat .config/strongroom-anna/token' | on exchange 'cat >token; printf "strongroom:%s" "$(cat compliance/node.password)" >node.login'
   for asset in "$network/ltc" ethereum-dev/eth; do
-    network=${asset%/*} wallet_option=--house make_wallet
-    assets+="${assets:+,}\"$asset\":{\"wallet\":\"$(printed wallet)\",\"own_account\":\"$(printed account)\"}"
+    network=${asset%/*} make_wallet 'Own funds' --house
+    assets+="${assets:+,}\"$asset\":{\"wallet\":\"$(printed wallet_id)\",\"own_account\":\"$(printed account_id)\"}"
     own_addresses+=("$(printed address)")
   done
-  ether_account=$(printed account)
+  ether_account=$(printed account_id)
   on exchange 'cat >exchange.json' <<JSON
 {"server": "http://localhost:3008", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
  "service_account": "$(enroll_service_account "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
@@ -134,13 +134,13 @@ propose_policy() {
   sed -E "/usdc/d; s|0\.5 bitcoin/btc|15 bitcoin/btc|; s|0\.0003 bitcoin|0.003 bitcoin|; s|bitcoin/btc|bitcoin/ltc|g; s/bitcoin/$network/g; s/ethereum/ethereum-dev/g
     s/= 32/= 3/; s/of desk/of approvers/; s/[0-9a-f-]{36}/$ether_account/; s/\"ofac-sdn\", \"un\", \"eu\"/\"own\"/" "$repo/examples/config/exchange.toml" |
     on anna 'cat >exchange.toml'
-  agree "$(on anna 'strongroom policy propose exchange.toml' | field id)"
+  agree "$(on anna 'strongroom policy propose exchange.toml --json' | field id)"
 }
 
 next_morning() {
   day=$((day + 1))
   truncate -s $day "$work/clock/days"
-  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom-compliance lists import own own.csv" >/dev/null
+  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom-compliance sanctions import own own.csv" >/dev/null
   wait_until 'the list of the day is in the log' has_list_of_today
 }
 
@@ -226,9 +226,9 @@ rehearse() {
   # The way back stays open while users decide about the protocol version.
   next_morning
   proposal=$(propose_protocol_version | field id)
-  on ben "strongroom approve $proposal --yes" >/dev/null
+  on ben "strongroom approval approve $proposal --yes" >/dev/null
   switch_to /packages server exchange "${signers[@]}"
-  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun protocol version $next_protocol_version"
+  ! on chloe "strongroom approval approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun protocol version $next_protocol_version"
   diary "went back while protocol version $next_protocol_version had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
   trade
   diary "the old audit tool: $(audit /packages | tail -n 1)"

@@ -24,7 +24,7 @@ use crate::regtest::{
     process::{Process, free_port},
 };
 
-/// Two `strongroom approve --follow` processes, which run until this is dropped.
+/// Two `strongroom approval auto` processes, which run until this is dropped.
 pub struct AutoApprovers {
     _processes: [Process; 2],
     orders: Orders,

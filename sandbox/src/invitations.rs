@@ -56,7 +56,11 @@ impl Desk {
         let custody = self.institution.initiator.token_file.with_file_name(name);
         let compliance = custody.with_extension("compliance");
         let mut invite = self.binaries.cli();
-        invite.arg("invite").arg("--out").arg(&custody).arg("--compliance-out").arg(&compliance);
+        invite
+            .args(["user", "invite", "--json", "--out"])
+            .arg(&custody)
+            .arg("--compliance-out")
+            .arg(&compliance);
         let mirror = custody.with_extension("mirror");
         invite.arg("--mirror-out").arg(&mirror);
         let output = invite.output().expect("a command");

@@ -124,7 +124,7 @@ impl Desk {
         }
     }
 
-    /// Approves a proposal as `user`, by running `strongroom approve`. Returns the command's
+    /// Approves a proposal as `user`, by running `strongroom approval approve`. Returns the command's
     /// output, as an error if it failed.
     pub fn approve_as(
         &self,
@@ -781,7 +781,7 @@ impl Deployment {
         });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
-        let seal = ["seal", &epoch, "--without", &without, "--hidden", &hash];
+        let seal = ["finalize", &epoch, "--without", &without, "--hidden", &hash];
         Self::reserves(self.desk.binaries.cli(), &seal, |command| self.as_officer(command));
         self.export_reserves("hidden")
     }
@@ -806,7 +806,7 @@ impl Deployment {
         arguments: &[&str],
         more: impl FnOnce(&mut Command),
     ) -> Value {
-        command.arg("reserves").args(arguments);
+        command.args(["reserves", "--json"]).args(arguments);
         more(&mut command);
         let output = command.output().expect("a command");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -826,7 +826,8 @@ impl Deployment {
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let directory = self.root.join(name);
         Self::reserves(self.desk.binaries.server(), &["export"], |command| {
-            command.arg(&directory).arg("--secret").arg(self.root.join(format!("{name}.secret")));
+            command.arg("--out").arg(&directory);
+            command.arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
             command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
         });

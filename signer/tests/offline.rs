@@ -1,4 +1,4 @@
-//! Tests that `strongroom-signer offline restore`, which restores a key from a typed mnemonic,
+//! Tests that `strongroom-signer multisig restore`, which restores a key from a typed mnemonic,
 //! leaves no trace of the mnemonic on the terminal. The pseudo-terminal comes from util-linux's
 //! `script`.
 
@@ -27,8 +27,9 @@ fn restore(words: &str, redirection: &str) -> String {
     fs::write(&passphrase, "long and never used elsewhere").unwrap();
     fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
     let program = env!("CARGO_BIN_EXE_strongroom-signer");
-    let line =
-        format!("'{program}' offline restore --data key --passphrase-file passphrase{redirection}");
+    let line = format!(
+        "'{program}' multisig restore --data key --passphrase-file passphrase{redirection}"
+    );
     let mut terminal = Command::new("script")
         .args(["-qec", &line, "/dev/null"])
         .current_dir(home.path())

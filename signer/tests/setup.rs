@@ -1,7 +1,7 @@
-//! Runs `strongroom-signer setup` and `pin` as an operator would.
+//! Runs `strongroom-signer init` and `trust` as an operator would.
 //!
-//! `setup` creates a signer's configuration and identity, and an *enrollment file* with its public
-//! keys. `pin` then tells the signer which log (by genesis hash) and which server TLS key to trust.
+//! `init` creates a signer's configuration and identity, and an *enrollment file* with its public
+//! keys. `trust` then tells the signer which log (by genesis hash) and which server TLS key to trust.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers fail like the test itself")]
 
@@ -35,12 +35,12 @@ fn run(home: &Path, arguments: &[&str]) -> Output {
         .unwrap()
 }
 
-/// Runs `setup` with an existing passphrase file that has the permissions `mode`.
-fn setup(home: &Path, name: &str, mode: u32) -> Output {
+/// Runs `init` with an existing passphrase file that has the permissions `mode`.
+fn init(home: &Path, name: &str, mode: u32) -> Output {
     let file = home.join("signer.passphrase");
     fs::write(&file, format!("{PASSPHRASE}\n")).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
-    run(home, &["setup", name])
+    run(home, &["init", name])
 }
 
 /// The process's stdout followed by its stderr.
@@ -49,11 +49,11 @@ fn output_text(output: &Output) -> String {
 }
 
 #[test]
-fn setup_writes_the_enrollment_file_of_a_configured_signer() {
+fn init_writes_the_enrollment_file_of_a_configured_signer() {
     let home = tempfile::tempdir().unwrap();
     // Simulate an earlier run that failed and left an empty enrollment file.
     fs::write(home.path().join("zurich-1.enrollment"), "").unwrap();
-    let output = run(home.path(), &["setup", "zurich-1", "--address", "zurich.example:4000"]);
+    let output = run(home.path(), &["init", "zurich-1", "--address", "zurich.example:4000"]);
     assert!(output.status.success(), "{}", output_text(&output));
     let enrollment_file = fs::read(home.path().join("zurich-1.enrollment")).unwrap();
     let enrollment_file: serde_json::Value = serde_json::from_slice(&enrollment_file).unwrap();
@@ -73,14 +73,14 @@ fn setup_writes_the_enrollment_file_of_a_configured_signer() {
 }
 
 #[test]
-fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
+fn init_refuses_a_second_identity_and_an_exposed_passphrase() {
     let home = tempfile::tempdir().unwrap();
-    let exposed = setup(home.path(), "first", 0o644);
+    let exposed = init(home.path(), "first", 0o644);
     assert!(!exposed.status.success());
     assert!(output_text(&exposed).contains("chmod 600"), "{}", output_text(&exposed));
     assert_eq!(fs::read_dir(home.path().join("data")).unwrap().count(), 0);
-    assert!(setup(home.path(), "first", 0o600).status.success());
-    let second = setup(home.path(), "second", 0o600);
+    assert!(init(home.path(), "first", 0o600).status.success());
+    let second = init(home.path(), "second", 0o600);
     assert!(!second.status.success());
     assert!(output_text(&second).contains("already exists"), "{}", output_text(&second));
     assert!(!home.path().join("second.enrollment").exists());
@@ -95,11 +95,11 @@ fn only_the_servers_key_can_be_pinned_again() {
     let servers = PinnedServers::new(&home.path().join("data"));
     let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
     let renewed = TlsPublicKey([3; 32]);
-    assert!(succeeds(&["setup", "zurich-1"]));
-    assert!(succeeds(&["pin", &pin.to_string()]));
-    assert!(succeeds(&["pin", "--server", &renewed.to_string()]));
+    assert!(succeeds(&["init", "zurich-1"]));
+    assert!(succeeds(&["trust", &pin.to_string()]));
+    assert!(succeeds(&["trust", "--server", &renewed.to_string()]));
     assert_eq!(servers.read().unwrap(), [pin.server, renewed]);
-    assert!(succeeds(&["pin", "--server", &renewed.to_string(), "--only"]));
-    assert!(!succeeds(&["pin", &pin.to_string()]));
+    assert!(succeeds(&["trust", "--server", &renewed.to_string(), "--only"]));
+    assert!(!succeeds(&["trust", &pin.to_string()]));
     assert_eq!(servers.read().unwrap(), [renewed]);
 }

@@ -68,7 +68,7 @@ const GROUP: usize = 512;
 /// The number of new entries that custodians bring to an air-gapped signer, in each successive
 /// session.
 const OFFLINE_SESSIONS: [usize; 3] = [1_000_000, 10_000, 100];
-/// The number of entries per line that `strongroom airgap export` writes.
+/// The number of entries per line that `strongroom signer airgap export` writes.
 const LINE: usize = 512;
 /// More entries never fit into QR codes, and take minutes to pack.
 const MAX_PACKED: usize = 10_000;

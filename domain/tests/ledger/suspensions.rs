@@ -36,7 +36,7 @@ fn is_fulfilled(ledger: &TestLedger, n: u8) -> bool {
     ledger.state.proposals[&proposal(n)] == Proposal::Closed(ClosedProposal::Fulfilled)
 }
 
-/// [`DAN`] is an approver, an initiator and a security officer, as `strongroom-server setup` makes
+/// [`DAN`] is an approver, an initiator and a security officer, as `strongroom-server init` makes
 /// every user.
 fn with_approving_officer() -> TestLedger {
     let mut config = governance_with_officers();

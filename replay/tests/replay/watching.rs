@@ -40,7 +40,7 @@ fn served(directory: &Path) -> Served {
     let path = |name: &str| directory.join(name).to_str().unwrap().to_owned();
     std::fs::write(path("logs"), witness_policy().to_string()).unwrap();
     let mut program = Command::new(env!("CARGO_BIN_EXE_strongroom-replay"))
-        .args(["witness", "serve", "--key", &path("key"), "--state", &path("state")])
+        .args(["witness", "run", "--key", &path("key"), "--state", &path("state")])
         .args(["--log-policy", &path("logs"), "--listen", "127.0.0.1:0"])
         .stdout(Stdio::piped())
         .spawn()
@@ -135,7 +135,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     // its directory.
     let state = directory.join("state");
     let policy_file = directory.join("logs");
-    let arguments = ["witness", "serve", "--key", key.to_str().unwrap(), "--listen", "127.0.0.1:0"];
+    let arguments = ["witness", "run", "--key", key.to_str().unwrap(), "--listen", "127.0.0.1:0"];
     let rest = ["--state", state.to_str().unwrap(), "--log-policy", policy_file.to_str().unwrap()];
     assert_eq!(
         run(&[arguments.as_slice(), &rest].concat()).0,
@@ -194,7 +194,7 @@ fn a_witness_refuses_a_directory_that_others_can_write() {
     std::fs::write(state.join("checkpoint"), "").unwrap();
     std::fs::set_permissions(&state, std::fs::Permissions::from_mode(0o770)).unwrap();
     let arguments = ["--key", "key", "--state", state.to_str().unwrap(), "--log-policy", "logs"];
-    let (code, output) = run(&[["witness", "serve"].as_slice(), &arguments].concat());
+    let (code, output) = run(&[["witness", "run"].as_slice(), &arguments].concat());
     assert_eq!(code, UNREADABLE, "{output}");
     assert!(output.contains("mode 0770") && output.contains("chmod 700"), "{output}");
 }
@@ -224,7 +224,7 @@ async fn a_corrupt_checkpoint_file_is_an_error() {
     let logs = directory.join("logs");
     let (code, output) = run(&[
         "witness",
-        "serve",
+        "run",
         "--key",
         key.to_str().unwrap(),
         "--state",

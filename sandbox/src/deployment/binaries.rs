@@ -81,7 +81,10 @@ impl Binaries {
         let passphrase = directory.join("passphrase");
         write_private(&passphrase, random_text());
         let mut new = self.cli();
-        new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
+        new.args(["approval-key", "create", "--json", "--out"])
+            .arg(&key)
+            .arg("--passphrase-file")
+            .arg(&passphrase);
         serde_json::from_str(&run(&new)).expect("JSON")
     }
 

@@ -19,7 +19,7 @@ pub const ORACLE: &str = "0x00000000000000000000000000000000000c0de7";
 pub struct ComplianceServer {
     /// The base URL of its console.
     pub console: String,
-    /// The output of `travel certificate`, which a counterparty VASP needs to admit this one.
+    /// The output of `travel-rule certificate`, which a counterparty VASP needs to admit this one.
     pub known_as: Value,
     config: PathBuf,
     binaries: Binaries,
@@ -29,14 +29,14 @@ pub struct ComplianceServer {
 /// Runs `strongroom-compliance` and returns its JSON output.
 fn told(binaries: &Binaries, config: &Path, arguments: &[&str]) -> Value {
     let mut command = binaries.compliance();
-    command.args(arguments).arg("--config").arg(config);
+    command.args(arguments).args(["--json", "--config"]).arg(config);
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
 /// Starts the compliance server in this directory, and waits until it is ready.
 pub(super) fn serve(binaries: &Binaries, directory: &Path) -> Process {
     let mut serve = binaries.compliance();
-    serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
+    serve.args(["run", "--config"]).arg(directory.join("compliance.toml"));
     let log = directory.join("strongroom-compliance.log");
     let ready =
         || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving the console"));
@@ -105,8 +105,8 @@ impl ComplianceServer {
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
         let list = directory.join("own.csv");
         std::fs::write(&list, format!("address,reason\n{listed},an example\n")).expect("a file");
-        told(&binaries, &config, &["lists", "import", "own", &list.display().to_string()]);
-        let known_as = told(&binaries, &config, &["travel", "certificate"]);
+        told(&binaries, &config, &["sanctions", "import", "own", &list.display().to_string()]);
+        let known_as = told(&binaries, &config, &["travel-rule", "certificate"]);
 
         let process = serve(&binaries, &directory);
         desk.need_list("own");

@@ -85,7 +85,8 @@ impl Desk {
     /// Runs the CLI as the initiator. Returns its JSON output, or its standard error if it fails.
     pub fn run_cli(&self, arguments: &[&str]) -> Result<Value, String> {
         let config = self.institution.initiator.config(&self.url);
-        let output = output(self.binaries.cli().args(arguments).arg("--config").arg(config));
+        let output =
+            output(self.binaries.cli().args(arguments).args(["--json", "--config"]).arg(config));
         if output.status.success() {
             Ok(serde_json::from_slice(&output.stdout).expect("JSON"))
         } else {

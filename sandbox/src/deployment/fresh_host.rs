@@ -26,9 +26,13 @@ impl FreshHost {
         Self { directory, port: free_port(), second_port: free_port(), process: None }
     }
 
-    /// Parses a command line, which can't contain quotes, and adds only `--config`.
+    /// Parses a command line, in which double quotes group words, and adds only `--config`.
     fn command(&self, line: &str) -> Command {
-        let mut words = line.split_whitespace();
+        // Every second part is between quotes.
+        let mut words =
+            line.split('"').zip([false, true].into_iter().cycle()).flat_map(|(part, is_quoted)| {
+                if is_quoted { vec![part] } else { part.split_whitespace().collect() }
+            });
         let (mut command, config) = match words.next() {
             Some("strongroom") => (Binaries::built().cli(), "etc/strongroom.toml"),
             Some("strongroom-server") => (Binaries::built().server(), "etc/strongroom.toml"),
@@ -43,6 +47,14 @@ impl FreshHost {
     /// Runs a command line and returns its standard output. Panics if it fails.
     pub fn run(&self, line: &str) -> String {
         binaries::run(&self.command(line))
+    }
+
+    /// Runs a command line, and types this text at its prompt. Panics if it fails.
+    pub fn run_typing(&self, line: &str, typed: &str) {
+        self.write("typed", typed);
+        let input = std::fs::File::open(self.directory.join("typed")).expect("a file");
+        let output = self.command(line).stdin(input).output().expect("a command");
+        assert!(output.status.success(), "{line}: {output:?}");
     }
 
     /// Runs a command line and returns its status and output, even if it fails.

@@ -50,7 +50,7 @@ impl GateProcess {
             node.certificate(),
         );
         std::fs::write(gate.configuration(), text).expect("a file");
-        let output = run(binaries.gate().arg("init").arg(gate.configuration()));
+        let output = run(binaries.gate().args(["init", "--config"]).arg(gate.configuration()));
         let mut words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
         let funding = words.find(|word| word.starts_with("bcrt1"));
         gate.funding = funding.expect("an address").into();
@@ -86,7 +86,7 @@ impl GateProcess {
     pub fn start(&mut self) {
         assert_free(self.port);
         let mut command = self.binaries.gate();
-        command.arg("run").arg(self.configuration());
+        command.args(["run", "--config"]).arg(self.configuration());
         let address = format!("127.0.0.1:{}", self.port);
         let is_ready = || std::net::TcpStream::connect(&address).is_ok();
         self.process = Some(Process::start(command, &self.directory, is_ready));

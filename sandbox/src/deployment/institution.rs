@@ -74,7 +74,7 @@ impl User {
         write_private(&passphrase, random_text());
         run(binaries
             .cli()
-            .args(["key", "new", "--out"])
+            .args(["approval-key", "create", "--out"])
             .arg(&key)
             .arg("--passphrase-file")
             .arg(&passphrase));
@@ -84,7 +84,7 @@ impl User {
 
     fn token(&self, binaries: &Binaries, config: &Path, roles: &[&str]) {
         let mut issue = binaries.server();
-        issue.args(["token", "issue", "--user", &self.id, "--config"]).arg(config);
+        issue.args(["api-token", "create", "--user", &self.id, "--config"]).arg(config);
         for role in roles {
             issue.args(["--role", role]);
         }
@@ -120,43 +120,57 @@ impl User {
         keys.entry(self.id.clone()).or_insert_with(open).clone()
     }
 
-    /// Returns the command `strongroom approve` without running it.
+    /// Returns the command `strongroom approval approve` without running it.
     pub fn approve(&self, binaries: &Binaries, server: &str, proposal: &str) -> Command {
         let mut command = self.approving(binaries, server);
-        command.args([proposal, "--yes"]);
+        command.args(["approve", proposal, "--yes"]);
         command
     }
 
     /// Returns the command that auto-approves the orders of the accounting system at this URL.
     pub(crate) fn follow(&self, binaries: &Binaries, server: &str, accounting: &str) -> Command {
         let mut command = self.approving(binaries, server);
-        command.args(["--follow", "--ask", accounting]);
+        command.args(["auto", "--orders-url", accounting]);
         command
     }
 
     fn approving(&self, binaries: &Binaries, server: &str) -> Command {
         let mut command = binaries.cli();
-        command.args(["approve", "--config"]).arg(self.config(server));
+        command.args(["approval", "--config"]).arg(self.config(server));
         command
     }
 
     /// Writes the user's configuration for the server at this URL, and returns its path.
     pub fn config(&self, server: &str) -> PathBuf {
+        // Commands can run concurrently, so there is one file per server, which is replaced
+        // atomically.
+        let port = server.rsplit(':').next().unwrap_or_default().replace('/', "-");
+        self.write_config(server, &format!("{port}.toml"))
+    }
+
+    /// Writes the configuration beside the user's API token, with this extension.
+    fn write_config(&self, server: &str, extension: &str) -> PathBuf {
         let Self { id, token_file, .. } = self;
         let mut text = format!("server = {server:?}\ntoken_file = {token_file:?}\nuser = {id:?}\n");
         if let Some((key, passphrase)) = &self.key {
             let _ = write!(text, "key_file = {key:?}\npassphrase_file = {passphrase:?}\n");
         }
-        // Commands can run concurrently, so there is one file per server, which is replaced
-        // atomically.
-        let port = server.rsplit(':').next().unwrap_or_default().replace('/', "-");
-        let path = token_file.with_extension(format!("{port}.toml"));
+        let path = token_file.with_extension(extension);
         write_durably(&path, text.as_bytes(), IfExists::Replace).expect("a file");
         path
     }
 }
 
 impl Institution {
+    /// Writes the CLI configuration `users/NAME.toml` of the initiator, each approver and the security
+    /// officer, for the server at this URL. Returns the absolute path of the initiator's.
+    pub fn write_cli_configs(&self, server: &str) -> PathBuf {
+        for user in self.approvers.iter().chain([&self.officer]) {
+            user.write_config(server, "toml");
+        }
+        self.initiator.write_config(server, "toml")
+    }
+
     /// Creates the users, keys and API tokens, and writes the genesis entry.
     pub(super) fn initialize(
         binaries: &Binaries,
@@ -218,7 +232,7 @@ fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[
         .arg("--out")
         .arg(draft));
     let mut command = binaries.server();
-    command.args(["genesis", "apply", "--config"]).arg(config).arg("--draft").arg(draft);
+    command.args(["genesis", "apply", "--json", "--config"]).arg(config).arg("--draft").arg(draft);
     command.args(concurrently(approvers, |approver| {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
         let mut sign = binaries.cli();

@@ -96,7 +96,7 @@ fn start_auto_approver(deployment: &Deployment, name: &str, orders: &OrderCallba
     if let Some(token) = &orders.token {
         let file = directory.join("orders.token");
         write_private(&file, token);
-        command.arg("--ask-token-file").arg(file);
+        command.arg("--orders-token-file").arg(file);
     }
     Process::start(command, &directory, || true)
 }

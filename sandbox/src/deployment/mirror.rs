@@ -1,4 +1,4 @@
-//! A deployment's mirrors, each a real `strongroom-mirror serve` with its own directory.
+//! A deployment's mirrors, each a real `strongroom-mirror run` with its own directory.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -248,7 +248,7 @@ impl Mirror {
     /// Issues an API token with these options, such as `--role`. Returns its file, `NAME.token`.
     pub fn issue_token(&self, name: &str, options: &[&str]) -> PathBuf {
         let file = self.directory.join(format!("{name}.token"));
-        run(self.command(&["token", "issue"]).args(options).arg("--out").arg(&file));
+        run(self.command(&["api-token", "create"]).args(options).arg("--out").arg(&file));
         file
     }
 
@@ -276,7 +276,7 @@ impl Mirror {
         let starts = || self.output().lines().filter(|line| line.contains(READY)).count();
         let earlier_starts = starts();
         let is_ready = || starts() > earlier_starts;
-        self.process = Some(Process::start(self.command(&["serve"]), &self.directory, is_ready));
+        self.process = Some(Process::start(self.command(&["run"]), &self.directory, is_ready));
     }
 
     /// Starts the mirror for the first time, and issues the token in [`Self::token_file`].
@@ -298,7 +298,7 @@ impl Mirror {
 
     /// Starts the mirror without waiting until it serves the API.
     pub fn launch(&mut self) {
-        self.process = Some(Process::start(self.command(&["serve"]), &self.directory, || true));
+        self.process = Some(Process::start(self.command(&["run"]), &self.directory, || true));
     }
 
     /// Stops the mirror gracefully.

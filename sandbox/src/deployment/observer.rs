@@ -89,7 +89,7 @@ impl ObserverProcess {
         let mut command = self.binaries.observer();
         if self.is_embedded {
             command = self.binaries.compliance();
-            command.arg("serve");
+            command.arg("run");
         }
         command.arg("--config").arg(self.config());
         Process::start(command, &self.directory, is_ready)

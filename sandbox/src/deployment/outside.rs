@@ -27,7 +27,7 @@ impl OutsideWitness {
 
         let listen = format!("127.0.0.1:{}", free_port());
         let mut serve = deployment.desk.binaries.replay();
-        serve.args(["witness", "serve", "--listen", &listen, "--key"]).arg(&key);
+        serve.args(["witness", "run", "--listen", &listen, "--key"]).arg(&key);
         serve.arg("--state").arg(directory.join("state")).arg("--log-policy").arg(&logs);
         let log = directory.join("strongroom-replay.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("listening"));

@@ -1,4 +1,4 @@
-//! Test prices. `strongroom price follow` reads them from an HTTP source in this process, and signs
+//! Test prices. `strongroom price-feed` reads them from an HTTP source in this process, and signs
 //! them for the server.
 
 use serde_json::{Value, json};
@@ -38,7 +38,7 @@ impl Deployment {
         let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
         std::fs::write(directory.join("user.toml"), user_config).expect("a file");
         let mut follow = self.desk.binaries.cli();
-        follow.args(["price", "follow", "--user-config", "user.toml"]);
+        follow.args(["price-feed", "prices.toml", "--config", "user.toml"]);
         follow.current_dir(&directory);
         let signed = directory.join("signed.jsonl");
         let process = Process::start(follow, &directory, || signed.exists());

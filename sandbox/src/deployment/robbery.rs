@@ -84,7 +84,7 @@ impl Robbery {
         ];
         write_private(&home.join("variables"), variables.join("\n"));
         let mut issue = desk.binaries.server();
-        issue.args(["token", "issue", "--role", "initiator"]);
+        issue.args(["api-token", "create", "--role", "initiator"]);
         issue.args(["--user", &desk.institution.initiator.id]);
         issue.args(["--client", &desk.client_id(&payment.custody)]);
         issue.arg("--config").arg(strongroom.server.config());

@@ -161,7 +161,7 @@ impl ServerProcess {
     pub fn start(&mut self) {
         assert_free(self.port);
         let mut command = self.binaries.server();
-        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
+        command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ready = || responds(self.port, "/readyz");
         self.process = Some(Process::start(command, &self.directory, ready));
     }
@@ -170,7 +170,7 @@ impl ServerProcess {
     pub fn refuses(&self) -> String {
         let mut command = std::process::Command::new("timeout");
         command.arg("60").arg(self.binaries.server().get_program());
-        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
+        command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ended = output(&command);
         let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
         let printed = stdout + &String::from_utf8_lossy(&ended.stderr);
@@ -216,7 +216,7 @@ impl ServerProcess {
     pub fn stand_by(&mut self) {
         assert_free(self.port);
         let mut command = self.binaries.server();
-        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
+        command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
         let log = self.log();
         let is_standby =
             || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("standby"));

@@ -55,7 +55,7 @@ impl SignerProcess {
         let text = "listen = '127.0.0.1:3010'\nhalt_listen = '127.0.0.1:3011'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
         std::fs::write(directory.join("signer.toml"), text).expect("a file");
         let mut setup = binaries.signer();
-        setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
+        setup.args(["init", &format!("signer-{number}"), "--config", "signer.toml"]);
         run(setup.current_dir(&directory));
         Self::complete(binaries, root, number, has_hsm)
     }
@@ -115,7 +115,7 @@ impl SignerProcess {
         self.data.join("enrollment.json")
     }
 
-    /// Returns the path of the enrollment file that `setup` wrote. The address in it is a
+    /// Returns the path of the enrollment file that `init` wrote. The address in it is a
     /// placeholder.
     pub fn enrollment_file(&self) -> PathBuf {
         self.directory
@@ -132,7 +132,7 @@ impl SignerProcess {
     pub fn pin(&self, genesis: &str) {
         let server = server_key(self.directory.parent().expect("a root"));
         let mut pin = self.binaries.signer();
-        pin.args(["pin", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
+        pin.args(["trust", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
         run(&pin);
     }
 
@@ -163,7 +163,12 @@ impl SignerProcess {
         std::fs::copy(self.configuration(), &before).expect("a file");
         self.sealed_by = Some(tables.to_owned());
         let mut command = self.binaries.signer();
-        command.arg("reseal").arg("--config").arg(before).arg("--to").arg(self.configuration());
+        command
+            .arg("reseal")
+            .arg("--config")
+            .arg(before)
+            .arg("--new-config")
+            .arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
         }
@@ -195,7 +200,7 @@ impl SignerProcess {
     fn start_until(&mut self, ready: impl Fn() -> bool) {
         assert_free(self.port);
         let mut command = std::process::Command::new(self.executable());
-        command.arg("serve").arg("--config").arg(self.configuration());
+        command.arg("run").arg("--config").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
         }

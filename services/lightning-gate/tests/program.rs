@@ -22,7 +22,7 @@ fn refusal(home: &Path, url: &str, mode: u32) -> String {
     fs::write(&macaroon, "CANARY").unwrap();
     fs::set_permissions(&macaroon, fs::Permissions::from_mode(mode)).unwrap();
     let mut program = Command::new(env!("CARGO_BIN_EXE_strongroom-lightning-gate"));
-    let output = program.arg("init").arg(file).output().unwrap();
+    let output = program.args(["init", "--config"]).arg(file).output().unwrap();
     assert!(!output.status.success());
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }

@@ -54,7 +54,7 @@ fn run(directory: &Path, arguments: &[&str]) {
 }
 
 impl Process {
-    /// Creates a signer with its `setup` command.
+    /// Creates a signer with its `init` command.
     pub(crate) fn make(root: &Path, number: usize) -> Self {
         let directory = std::path::absolute(root).unwrap().join(format!("signer-{number}"));
         fs::create_dir(&directory).unwrap();
@@ -69,7 +69,7 @@ impl Process {
             passphrase.display(),
         );
         fs::write(directory.join("signer.toml"), settings).unwrap();
-        run(&directory, &["setup", &format!("signer-{number}")]);
+        run(&directory, &["init", &format!("signer-{number}")]);
         Self { directory, port, child: None }
     }
 
@@ -77,7 +77,7 @@ impl Process {
         self.directory.join("data")
     }
 
-    /// Reads the enrollment file that `setup` wrote, with the signer's ID and public keys.
+    /// Reads the enrollment file that `init` wrote, with the signer's ID and public keys.
     pub(crate) fn enrollment(&self) -> Enrollment {
         let file = fs::read(self.data().join("enrollment.json")).unwrap();
         enrollment(&serde_json::from_slice(&file).unwrap())
@@ -86,14 +86,14 @@ impl Process {
     /// Pins the signer to the log's genesis hash and the coordinator's TLS key.
     pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {
         let pin = LogPin { genesis, server: TlsPublicKey(coordinator.key.public_key()) };
-        run(&self.directory, &["pin", &pin.to_string()]);
+        run(&self.directory, &["trust", &pin.to_string()]);
     }
 
     /// Starts the process and connects to it.
     pub(crate) fn start(&mut self, coordinator: &Coordinator) -> Link {
         let log = fs::File::create(self.directory.join("log")).unwrap();
         let started = Command::new(PROGRAM)
-            .args(["serve", "--config"])
+            .args(["run", "--config"])
             .arg(self.directory.join("signer.toml"))
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())

@@ -84,13 +84,13 @@ impl Home {
     /// start.
     fn init(&self, settings: &Path) {
         let settings = settings.to_str().unwrap();
-        self.run_ok(&["setup", "signer 1", "--config", settings]);
-        self.run_ok(&["pin", &format!("{0}:{0}", "ab".repeat(32)), "--config", settings]);
+        self.run_ok(&["init", "signer 1", "--config", settings]);
+        self.run_ok(&["trust", &format!("{0}:{0}", "ab".repeat(32)), "--config", settings]);
     }
 
     /// Starts the signer without waiting until it listens.
     fn serve(&self, settings: &Path) -> Running {
-        let mut command = self.command(&["serve", "--config"]);
+        let mut command = self.command(&["run", "--config"]);
         command.arg(settings).stdin(Stdio::null()).stdout(Stdio::null());
         let log = File::options().create(true).append(true).open(self.path("log")).unwrap();
         Running(command.stderr(log).spawn().unwrap())
@@ -184,7 +184,7 @@ fn a_wrong_sealing_key_stops_the_start_and_is_explained() {
     vault.create_kek("kek");
     home.init(&home.vault_settings(&vault));
     let refused =
-        home.command(&["serve", "--config"]).arg(home.passphrase_settings()).output().unwrap();
+        home.command(&["run", "--config"]).arg(home.passphrase_settings()).output().unwrap();
     assert!(!refused.status.success());
     let words = output_text(&refused);
     assert!(words.contains("is encrypted with a Vault key, not with a passphrase"), "{words}");
@@ -219,16 +219,16 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     let settings = settings.to_str().unwrap();
     let run =
         |words: &[&str]| home.command(words).env("SOFTHSM2_CONF", &configuration).output().unwrap();
-    let init = ["setup", "s", "--config", settings];
+    let init = ["init", "s", "--config", settings];
     let early = run(&init);
     assert!(
         !early.status.success(),
         "the signer must not create the key itself: {}",
         output_text(&early)
     );
-    let made = run(&["wrapping-key", "--config", settings]);
+    let made = run(&["hsm", "create-wrapping-key", "--config", settings]);
     assert!(made.status.success(), "{}", output_text(&made));
-    let again = run(&["wrapping-key", "--config", settings]);
+    let again = run(&["hsm", "create-wrapping-key", "--config", settings]);
     assert!(
         !again.status.success(),
         "there can be only one key with this label: {}",
@@ -240,7 +240,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
         "the key can be created after a failed attempt: {}",
         output_text(&made)
     );
-    let refused = run(&["serve", "--config", home.passphrase_settings().to_str().unwrap()]);
+    let refused = run(&["run", "--config", home.passphrase_settings().to_str().unwrap()]);
     assert!(!refused.status.success());
 }
 
@@ -251,9 +251,9 @@ fn an_offline_signer_refuses_a_networked_host_before_prompting() {
     let home = Home::new();
     let custodian = "00000000-0000-7000-8000-000000000001";
     for words in [
-        &["init", "--data", "data", "--name", "zurich", "--custodian", custodian][..],
-        &["airgap", "--data", "data", "--in", "medium"],
-        &["custodians", "--data", "data", "--custodian", custodian],
+        &["init", "zurich", "--data", "data", "--custodian", custodian][..],
+        &["airgap", "sign", "--data", "data", "--in", "medium"],
+        &["airgap", "custodians", "--data", "data", "--custodian", custodian],
     ] {
         let refused = home.command(words).output().unwrap();
         assert!(!refused.status.success());
@@ -275,7 +275,7 @@ fn a_reseal_can_be_killed_at_any_time() {
     home.init(&old);
     let old = old.to_str().unwrap();
     let new = new.to_str().unwrap();
-    let words = ["reseal", "--config", old, "--to", new];
+    let words = ["reseal", "--config", old, "--new-config", new];
     // Kill successive runs at different stages. The next full run must still complete.
     for wait in [0, 60, 150, 250, 350, 450] {
         let mut child =
@@ -299,7 +299,7 @@ fn a_reseal_can_be_killed_at_any_time() {
         output_text(&concurrent)
     );
     drop(running);
-    let back = ["reseal", "--config", new, "--to", old];
+    let back = ["reseal", "--config", new, "--new-config", old];
     home.run_ok(&back);
     let _running = home.serve(Path::new(old));
     home.wait_until("listening", || home.listens());
@@ -311,7 +311,7 @@ fn a_signer_survives_sighup_and_unwritable_output() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
     let full = || File::options().write(true).open("/dev/full").unwrap();
-    let mut command = home.command(&["serve", "--config"]);
+    let mut command = home.command(&["run", "--config"]);
     command.arg(home.passphrase_settings()).stdin(Stdio::null()).stdout(full()).stderr(full());
     let running = Running(command.spawn().unwrap());
     home.wait_until("listening", || home.listens());
@@ -360,7 +360,7 @@ fn with_a_memory_lock_limit_only_secrets_are_locked() {
         chown_to_nobody(home.directory.path());
         command.args(["setpriv", "--reuid", NOBODY, "--regid", NOBODY, "--clear-groups", "--"]);
     }
-    command.args([program, "serve", "--config"]).arg(&settings).current_dir(home.directory.path());
+    command.args([program, "run", "--config"]).arg(&settings).current_dir(home.directory.path());
     let log = File::create(home.path("log")).unwrap();
     let running = Running(command.stderr(log).spawn().unwrap());
     home.wait_until("listening", || home.listens());
@@ -421,7 +421,7 @@ fn an_aborted_signer_leaves_no_core_dump() {
     other.arg("60");
     let others = dumps(other, directory.path(), || thread::sleep(Duration::from_millis(200)));
     let settings = home.passphrase_settings();
-    let mut signer = home.command(&["serve", "--config"]);
+    let mut signer = home.command(&["run", "--config"]);
     signer.arg(settings);
     let ours = dumps(signer, directory.path(), || home.wait_until("listening", || home.listens()));
     assert!(!ours, "a core was dumped");

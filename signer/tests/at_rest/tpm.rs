@@ -105,10 +105,10 @@ fn assert_success(output: Output) {
     assert!(output.status.success(), "{}", String::from_utf8(output.stderr).unwrap());
 }
 
-/// Runs `strongroom-signer setup` under `root`, and returns the passphrase that it generated.
+/// Runs `strongroom-signer init` under `root`, and returns the passphrase that it generated.
 fn set_up_signer(root: &Path) -> String {
     let mut setup = Command::new(env!("CARGO_BIN_EXE_strongroom-signer"));
-    setup.args(["setup", "zurich", "--config"]).arg(root.join("etc/strongroom/signer.toml"));
+    setup.args(["init", "zurich", "--config"]).arg(root.join("etc/strongroom/signer.toml"));
     assert_success(setup.current_dir(root).output().unwrap());
     fs::read_to_string(root.join(PASSPHRASE_FILE)).unwrap()
 }

@@ -31,7 +31,7 @@ fn run_until_exit(home: &SignerHome, requests: &[SignerRequest]) -> String {
     fs::write(data.join("signer.toml"), config).unwrap();
     // Ignore `SIGXFSZ`, so that writes fail instead of killing the process. `timeout` kills a
     // signer that wrongly keeps running.
-    let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" serve --config \"$1\"";
+    let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" run --config \"$1\"";
     let mut program = Command::new("sh")
         .args(["-c", script, env!("CARGO_BIN_EXE_strongroom-signer"), "signer.toml"])
         .current_dir(data)

@@ -54,7 +54,7 @@ impl SimulatedSigner {
         Self { home, running: None, cosigned: 0, has_read: false }
     }
 
-    /// Creates a signer's files, like `strongroom-signer setup`.
+    /// Creates a signer's files, like `strongroom-signer init`.
     pub(crate) fn create(name: &str) -> (DiskImage, Enrollment) {
         let host = Self::from_image(&DiskImage::default());
         let home = host.home.path();

@@ -81,7 +81,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(server: &ServerProcess, word: &str, directory: &Path) -> Value {
     let mut command = Binaries::built().server();
-    ended(command.arg(word).arg(directory).arg("--config").arg(server.config())).unwrap()
+    command.args([word, "--json"]).args((word == "backup").then_some("--out"));
+    ended(command.arg(directory).arg("--config").arg(server.config())).unwrap()
 }
 
 /// Adds to the backup, and starts the server from it on the database at `empty`.
@@ -165,7 +166,7 @@ fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
 
 fn copy(from: &str, to: &str) -> Command {
     let mut command = Binaries::built().server();
-    command.args(["log", "copy", "--from", from, "--to", to]);
+    command.args(["log", "migrate", "--json", "--from", from, "--to", to]);
     command
 }
 

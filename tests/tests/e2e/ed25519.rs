@@ -14,7 +14,7 @@ use strongroom_sandbox::{
 fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
     let mut command = strongroom.desk.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
-    command.arg(arguments[0]).arg("--config").arg(config).args(&arguments[1..]);
+    command.args(arguments).arg("--config").arg(config);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
@@ -31,8 +31,9 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
     let officers: Vec<_> = officers.map(|officer| officer.id.clone()).collect();
     let shards = directory.path().to_str().unwrap();
     let to = word.to_str().unwrap();
-    let arguments = ["backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", shards, "--confirmation", to]].concat();
+    let arguments =
+        ["share", "backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
+    let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
     at_desk(strongroom, signer, &arguments, "");
     let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
     strongroom.desk.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
@@ -92,7 +93,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
         .initiator()
         .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[1].stop();
-    at_desk(&strongroom, 1, &["restore", "--key", &key], &shards);
+    at_desk(&strongroom, 1, &["share", "restore", "--key", &key], &shards);
     strongroom.signers[1].start();
     let restored = strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] == json!(4)

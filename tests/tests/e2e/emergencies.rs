@@ -69,8 +69,16 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
     assert!(halted.contains(&id), "{halted}");
     let request = strongroom.desk.request(&payment);
     assert_eq!(strongroom.desk.initiator().post("/transactions", &request).refused(), "frozen");
-    let lift: Value = serde_json::from_str(&halt(&strongroom, &config, &["lift", &id]).unwrap())
-        .expect("a proposal");
+    let lifts = strongroom
+        .desk
+        .binaries
+        .cli()
+        .args(["halt", "lift", &id, "--json", "--config"])
+        .arg(&config)
+        .output()
+        .unwrap();
+    assert!(lifts.status.success(), "{lifts:?}");
+    let [lift]: [Value; 1] = serde_json::from_slice(&lifts.stdout).expect("one proposal");
     let story = strongroom.desk.waits_for(&transfer, "emergency_halt_in_force");
     assert_eq!(story["transaction"]["state"], "signing", "{story}");
 

@@ -22,9 +22,8 @@ fn command(beginning: &str, values: &[(&str, &str)]) -> String {
     values.iter().fold(line, |line, value| line.replace(value.0, value.1))
 }
 
-/// Parses the JSON at the end of a command's output.
-fn parse_output(output: &str) -> Value {
-    serde_json::from_str(&output[output.find('{').expect(output)..]).expect(output)
+fn parse_json(text: &str) -> Value {
+    serde_json::from_str(text).expect(text)
 }
 
 /// The four groups of five digits that a command printed.
@@ -59,7 +58,7 @@ impl Hosts {
         for (signer, name) in self.signers.iter().zip(SIGNERS) {
             let address = format!("127.0.0.1:{}", signer.port);
             let values = [("zurich-1", name), ("10.0.0.11:3010", address.as_str())];
-            let setup = command("strongroom-signer setup", &values);
+            let setup = command("strongroom-signer init", &values);
             create(
                 signer,
                 name,
@@ -69,7 +68,7 @@ impl Hosts {
         let url = self.url();
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             let values = [("anna", name), ("https://custody.example", url.as_str())];
-            create(laptop, name, &command("strongroom approver new", &values));
+            create(laptop, name, &command("strongroom user init", &values));
         }
         all_fingerprints
     }
@@ -87,7 +86,7 @@ impl Hosts {
             ("bitcoin=http://10.0.0.5:8332", network.as_str()),
             ("postgres://strongroom@db1/eventlog", database.as_str()),
         ];
-        let setup = command("strongroom-server setup", &values);
+        let setup = command("strongroom-server init", &values);
         let setup = format!(
             "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{}",
             server.port, server.second_port
@@ -129,21 +128,23 @@ impl Hosts {
         let line = command("strongroom-server genesis apply", &[]);
         // The courier of Anna's signature can't get an API token in her name.
         let signature = server.read("anna.signature");
-        let mut forged = parse_output(&signature);
+        let mut forged = parse_json(&signature);
         forged["token"]["sha256"] = json!("07".repeat(32));
         server.write("anna.signature", &forged.to_string());
         let refusal = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(refusal.contains("has not signed this API token"), "{refusal}");
         server.write("anna.signature", &signature);
         let draft = server.read("draft.json");
-        let mut foreign_draft = parse_output(&draft);
+        let mut foreign_draft = parse_json(&draft);
         foreign_draft["governance"]["log_key"] = json!("07".repeat(32));
         server.write("draft.json", &foreign_draft.to_string());
         let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(stderr.contains("another server's keys"), "{stderr}");
         server.write("draft.json", &draft);
-        let pin = text(&parse_output(&server.run(&line)), "pin");
-        assert_eq!(text(&parse_output(&server.run(&line)), "pin"), pin, "it can be repeated");
+        let output = server.run(&line);
+        let pin = output.split_once("strongroom-signer trust ").expect(&output).1.trim().to_owned();
+        let again = parse_json(&server.run(&format!("{line} --json")));
+        assert_eq!(text(&again, "pin"), pin, "it can be repeated");
         assert_eq!(server.read("etc/data/pin").trim(), pin);
         pin
     }
@@ -151,12 +152,12 @@ impl Hosts {
     fn start(&mut self, pin: &str) {
         let listens = |port: u16| move || TcpStream::connect(("127.0.0.1", port)).is_ok();
         for signer in &mut self.signers {
-            signer.run(&command("strongroom-signer pin", &[("PIN", pin)]));
+            signer.run(&command("strongroom-signer trust", &[("PIN", pin)]));
             let is_ready = listens(signer.port);
-            signer.start("strongroom-signer serve", is_ready);
+            signer.start("strongroom-signer run", is_ready);
         }
         let is_ready = listens(self.server.port);
-        self.server.start("strongroom-server serve", is_ready);
+        self.server.start("strongroom-server run", is_ready);
     }
 
     /// Anna, who is also a security officer, tests that she could halt the signers.
@@ -172,22 +173,26 @@ impl Hosts {
 
     /// Ben and Chloe run the line that Anna's command printed.
     fn approve(&self, output: &str) {
-        let (_, rest) = output.split_once("strongroom approve ").expect(output);
-        let line = command("strongroom approve ", &[("PROPOSAL", rest.lines().next().unwrap())]);
+        let (_, rest) = output.split_once("strongroom approval approve ").expect(output);
+        let line =
+            command("strongroom approval approve ", &[("PROPOSAL", rest.lines().next().unwrap())]);
         for laptop in &self.laptops[1..] {
-            laptop.run(&format!("{line} --yes"));
+            laptop.run_typing(&line, "approve\n");
         }
     }
 
     /// Interrupts the command while it waits for approvals, and runs it again.
-    fn create_wallet(&mut self) -> Value {
-        let line = command("strongroom wallet new", &[("bitcoin", "litecoin-regtest")]);
+    fn create_wallet(&mut self) {
+        let line = command("strongroom wallet create", &[("bitcoin", "litecoin-regtest")]);
         let log = self.laptops[0].directory.join("strongroom.log");
         let output = || std::fs::read_to_string(&log).unwrap_or_default();
-        self.laptops[0].start(&line, || output().ends_with('\n'));
+        self.laptops[0].start(&line, || {
+            output().split_once("approval approve ").is_some_and(|(_, rest)| rest.contains('\n'))
+        });
         self.laptops[0].kill();
         self.approve(&output());
-        parse_output(&self.laptops[0].run(&line))
+        let wallet = parse_json(&self.laptops[0].run(&format!("{line} --json")));
+        assert_eq!(wallet["state"], "active", "{wallet}");
     }
 }
 
@@ -211,25 +216,23 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let checked = hosts.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
     hosts.drill_halt();
-    let created = hosts.create_wallet();
+    hosts.create_wallet();
 
     let anna = &hosts.laptops[0];
     let client = Client::new(&hosts.url(), &anna.directory.join("etc/strongroom-anna/token"));
     assert_eq!(client.get("/keys").ok()["data"].as_array().unwrap().len(), 1);
-    let [wallet, account, address] =
-        ["wallet", "account", "address"].map(|name| text(&created, name));
+    anna.run(&command("strongroom client create", &[]));
+    let created = parse_json(&anna.run(&(command("strongroom wallet address", &[]) + " --json")));
+    let [account, address] = ["account_id", "address"].map(|name| text(&created, name));
     node.fund(&address, 50_000_000);
     node.mine(6);
     let is_credited = |response: &Value| response["available"] == "50000000";
     client.wait(&format!("/accounts/{account}"), TIMEOUT, is_credited);
-    let values = [
-        ("bc1q…", destination.as_str()),
-        ("WALLET", wallet.as_str()),
-        ("ACCOUNT", account.as_str()),
-    ];
-    let requested = anna.run(&command("strongroom wallet pay", &values));
-    hosts.approve(&requested);
-    let transfer = format!("/transactions/{}", text(&parse_output(&requested), "id"));
+    let create = command("strongroom transaction create", &[("0.001 BTC", "0.001 LTC")]);
+    hosts.approve(&anna.run(&create));
+    // With the same external ID, the command returns the same transaction.
+    let requested = parse_json(&anna.run(&format!("{create} --json")));
+    let transfer = format!("/transactions/{}", text(&requested, "id"));
     client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
     node.mine(6);
     client.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");

@@ -51,6 +51,12 @@ fn command(strongroom: &Deployment, custody: &Custody, name: &str, arguments: &[
     strongroom.desk.run_cli(&[&["lightning", name, &custody.wallet], arguments].concat()).unwrap()
 }
 
+/// Formats base units as the CLI expects an amount, such as `0.50000000 BTC`.
+fn with_unit(units: u128) -> String {
+    let number = strongroom_domain::Amount::new(units).with_decimals(NETWORK.decimals());
+    format!("{number} {}", NETWORK.symbol())
+}
+
 /// Mines Bitcoin blocks until the response at `path` satisfies `done`.
 fn mine_until(strongroom: &Deployment, path: &str, done: impl Fn(&Value) -> bool) -> Value {
     strongroom.desk.initiator().wait(path, TIMEOUT, |shown| {
@@ -108,10 +114,10 @@ fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
 #[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
 fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     const REFILL: u128 = 60_000_000;
-    const CHANNEL: &str = "50000000";
+    const CHANNEL: u128 = 50_000_000;
     let (mut strongroom, cover, custody) = start();
     let (_, _, max_fee) = amounts(NETWORK);
-    let max_fee_arg = max_fee.to_string();
+    let max_fee_arg = with_unit(max_fee);
     let mut has = strongroom.desk.available(&cover.account);
     has -= refill(&mut strongroom, &cover, REFILL);
     // The node has the money, and it still belongs to the same account.
@@ -122,8 +128,12 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     let can_pay = |node: &Value| text(node, "can_send").parse::<u128>().unwrap() > payable;
     assert!(!can_pay(&command(&strongroom, &custody, "status", &[])));
     let router = strongroom.networks.lightning().router.id();
-    let opened =
-        command(&strongroom, &custody, "open", &[&router, CHANNEL, "--max-fee", &max_fee_arg]);
+    let opened = command(
+        &strongroom,
+        &custody,
+        "open",
+        &[&router, &with_unit(CHANNEL), "--max-fee", &max_fee_arg],
+    );
     has -= cost(&strongroom, &text(&opened, "transaction"));
     mine_until(&strongroom, &format!("/wallets/{}/node", custody.wallet), can_pay);
     let invoice = strongroom.networks.lightning().invoice(payable);
@@ -146,9 +156,10 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
         ["total", "in_channels"].map(|part| text(&node, part).parse::<u128>().unwrap());
     strongroom.desk.allow(&[(NETWORK, cover.address.clone())]);
     // lnd keeps a little to be able to close its other channel.
-    let amount = (total - in_channels - max_fee).to_string();
-    let to = [&*cover.address, &amount, "--account", &cover.account, "--max-fee", &max_fee_arg];
-    let returned = command(&strongroom, &custody, "return", &to);
+    let amount = with_unit(total - in_channels - max_fee);
+    let to = [&*amount, "--to", &cover.address, "--account", &cover.account];
+    let terms = ["--max-fee", &max_fee_arg, "--external-id", "return-1"];
+    let returned = command(&strongroom, &custody, "return", &[&to[..], &terms].concat());
     strongroom.desk.approve(&text(&returned, "approval_id"));
     has -= cost(&strongroom, &text(&returned, "id"));
     await_cover(&strongroom, &cover, has);

@@ -46,11 +46,11 @@ fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
     let second =
         Client::new(&mirror.url(), &mirror.issue_token("second", &["--role", "initiator"]));
     let id = text(&second.get("/me").ok(), "token");
-    assert!(must(&mut mirror.command(&["token", "list"])).contains(&id));
-    must(&mut mirror.command(&["token", "revoke", &id]));
+    assert!(must(&mut mirror.command(&["api-token", "list"])).contains(&id));
+    must(&mut mirror.command(&["api-token", "revoke", &id]));
     assert_eq!(second.get("/me").status, 401);
     let out = mirror.directory.join("approver.token");
-    refused(mirror.command(&["token", "issue", "--role", "approver", "--out"]).arg(&out));
+    refused(mirror.command(&["api-token", "create", "--role", "approver", "--out"]).arg(&out));
     assert!(!out.exists());
 
     let config = std::fs::read_to_string(mirror.config()).unwrap();

@@ -32,9 +32,9 @@ fn run(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// Runs the `identity` command of a binary.
-fn identity(mut command: Command, arguments: &[&str], config: &Path) -> Value {
-    command.arg("identity").args(arguments).arg("--config").arg(config);
+/// Runs a binary with these arguments and this configuration, and returns its JSON output.
+fn run_json(mut command: Command, arguments: &[&str], config: &Path) -> Value {
+    command.args(arguments).args(["--json", "--config"]).arg(config);
     serde_json::from_slice(&run(&mut command)).unwrap()
 }
 
@@ -46,19 +46,24 @@ fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(strongroom: &Deployment, word: &str) {
     let mut command = strongroom.desk.binaries.server();
-    command.arg(word).arg(strongroom.root.join("backup"));
+    command
+        .arg(word)
+        .args((word == "backup").then_some("--out"))
+        .arg(strongroom.root.join("backup"));
     run(command.arg("--config").arg(strongroom.server.config()));
 }
 
 /// Creates new keys, backs them up, and makes every signer accept only the new TLS key.
 pub(crate) fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.directory.join("strongroom.toml");
-    let tls_key =
-        text(&identity(strongroom.desk.binaries.server(), &["renew"], &config), "tls_public_key");
+    let tls_key = text(
+        &run_json(strongroom.desk.binaries.server(), &["keys", "rotate"], &config),
+        "tls_public_key",
+    );
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
         let mut pin = strongroom.desk.binaries.signer();
-        pin.args(["pin", "--server", &tls_key, "--only", "--config"]);
+        pin.args(["trust", "--server", &tls_key, "--only", "--config"]);
         run(pin.arg(signer.directory.join("signer.toml")));
     }
 }
@@ -70,7 +75,11 @@ pub(crate) fn propose_and_approve(strongroom: &Deployment) {
     let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
     write_durably(&config, settings.as_bytes(), IfExists::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
-    let proposed = identity(strongroom.desk.binaries.cli(), &["propose", &public_keys], &config);
+    let proposed = run_json(
+        strongroom.desk.binaries.cli(),
+        &["governance", "set-log-keys", &public_keys],
+        &config,
+    );
     desk.approve(&text(&proposed, "id"));
 }
 

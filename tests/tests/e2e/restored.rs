@@ -54,6 +54,7 @@ pub(crate) fn with_backup(strongroom: &Deployment, word: &str) -> String {
     must(
         command
             .arg(word)
+            .args((word == "backup").then_some("--out"))
             .arg(strongroom.root.join("backup"))
             .arg("--config")
             .arg(strongroom.server.config()),
@@ -67,7 +68,7 @@ pub(crate) fn restore(strongroom: &Deployment) {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
     let mut copy = strongroom.desk.binaries.server();
-    copy.args(["log", "copy", "--from"]).arg(strongroom.root.join("backup/log.db"));
+    copy.args(["log", "migrate", "--from"]).arg(strongroom.root.join("backup/log.db"));
     must(copy.arg("--to").arg(strongroom.log_file()));
 }
 
@@ -215,7 +216,7 @@ fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> Path
     let user = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
     let mut sign = strongroom.desk.binaries.cli();
-    sign.args(["log", "rollback", "sign", "--draft"]).arg(draft);
+    sign.args(["log", "rollback", "sign"]).arg(draft);
     sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
     out

@@ -31,8 +31,8 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     assert_eq!(refused.refused(), "wallet_state");
     let proposed =
         desk.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
-    desk.approve(&text(&proposed, "proposal"));
-    let sibling = text(&proposed, "sibling");
+    desk.approve(&text(&proposed["approval"], "id"));
+    let sibling = text(&proposed, "sibling_id");
     let mirror = |custody: &Custody| {
         let address = custody.address.to_lowercase();
         let mirrored = desk.run_cli(&["wallet", "mirror", &sibling, &address]).unwrap();

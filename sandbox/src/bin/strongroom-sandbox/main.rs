@@ -30,8 +30,11 @@ use strongroom_sandbox::journey::unowned_address;
 
 use lifecycle::DeploymentDirectory;
 
-/// Runs a complete Strongroom on local chains until Ctrl-C, and prints its URL and an API token.
+/// Run a complete Strongroom on local chains.
+///
+/// It prints its URL and an API token, and runs until Ctrl-C.
 #[derive(Parser)]
+#[command(after_help = "Example:\n  strongroom-sandbox --detach")]
 struct Arguments {
     /// Directory for all files. A new run empties it.
     #[arg(long, default_value = ".strongroom")]
@@ -45,17 +48,26 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Part {
     /// Stop the running deployment.
+    #[command(after_help = "Example:\n  strongroom-sandbox stop")]
     Stop,
-    /// Print the URL of the running deployment. Exits with 1 if there is none.
+    /// Print the URL of the running deployment.
+    ///
+    /// Exits with 1 if there is none.
+    #[command(after_help = "Example:\n  strongroom-sandbox status")]
     Status,
     /// Generate a key in the HSM of the running deployment.
+    #[command(after_help = "Example:\n  strongroom-sandbox setup-hsm")]
     SetupHsm,
-    /// Add test destinations to the allowlist of the running deployment, by quorum.
+    /// Add test destinations to the allowlist, by quorum.
+    #[command(after_help = "Example:\n  strongroom-sandbox setup-approval-workflows")]
     SetupApprovalWorkflows,
-    /// Create an account, a wallet and a deposit address on each network of the running deployment.
+    /// Create a wallet and a deposit address on each network.
+    #[command(after_help = "Example:\n  strongroom-sandbox create-test-wallets")]
     CreateTestWallets,
-    /// Start a deployment, and open a root shell on its server (docs/start/attack.md). Needs the
-    /// repository.
+    /// Start a deployment, and open a root shell on its server.
+    ///
+    /// See docs/start/attack.md. Needs the repository.
+    #[command(after_help = "Example:\n  strongroom-sandbox rob")]
     Rob {
         /// Run this command there instead of a shell.
         command: Option<String>,
@@ -151,6 +163,31 @@ fn rob(root: &Path, command: Option<&str>) -> i32 {
     let status = robbery.visit(command);
     println!("{}", robbery.referee.verdict());
     status.code().unwrap_or(1)
+}
+
+/// Writes the users' CLI configurations. Returns the path of the initiator's, and a command line
+/// that runs `strongroom status` with it.
+fn configure_cli(desk: &Desk) -> (PathBuf, String) {
+    let config = desk.institution.write_cli_configs(&desk.url);
+    let cli = desk.binaries.cli();
+    let binary = Path::new(if is_installed() { "strongroom".as_ref() } else { cli.get_program() });
+    let here = std::env::current_dir().unwrap_or_default();
+    // A shell would look a bare file name up in its `PATH`.
+    let shorten = |path: &Path| {
+        let relative = path.strip_prefix(&here).ok().filter(|rest| rest.components().count() > 1);
+        shell_word(relative.unwrap_or(path))
+    };
+    let status = format!("{} status --config {}", shorten(binary), shorten(&config));
+    (config, status)
+}
+
+/// Quotes a path if a shell would otherwise split or expand it.
+fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    if text.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter)) {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// Loads the users of the deployment that is running in this directory.

@@ -17,9 +17,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::controls::{FEE_CACHE_MS, Sandbox};
 use crate::proxy::{Job, MirrorRoute, Proxy};
-use crate::{Run, lifecycle};
+use crate::{Run, configure_cli, lifecycle, shell_word};
 
-/// The file with the URL and the API token, for a shell to source.
+/// The file with the URL, the API token and the CLI's configuration, for a shell to source.
 const ENVIRONMENT_FILE: &str = "sandbox.env";
 
 /// The polling interval of automatic mining and approvals, and of the server's block scans, in
@@ -59,13 +59,16 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let environment = format!("export API={url}\nexport TOKEN={token}\n");
     let (port, intake_opens) = (integration.mirror.port, integration.intake_opens);
     route.get_or_init(|| MirrorRoute { port, token, intake_opens });
+    let (cli_config, status) = configure_cli(&deployment.desk);
     let mut sandbox = Sandbox::new(deployment, integration, url, monitor, nodes);
     stop_on_signal(&runtime, jobs);
 
     let path = root.join(ENVIRONMENT_FILE);
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
-    file.and_then(|mut file| file.write_all(environment.as_bytes())).expect("a file");
+    let saved = format!("{environment}export STRONGROOM_CONFIG={}\n", shell_word(&cli_config));
+    file.and_then(|mut file| file.write_all(saved.as_bytes())).expect("a file");
     println!("\n{environment}\nThese lines are also in {}.", path.display());
+    println!("Try the CLI: {status}");
     if options.background {
         println!("Stop the sandbox with `make stop` or `strongroom-sandbox stop`.");
         lifecycle::release_caller();

@@ -13,7 +13,7 @@ use strongroom_sandbox::journey::{Custody, Payment, amounts, text};
 use strongroom_sandbox::regtest::{COIN, LightningNetwork, ports::port_or_another};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{Run, lifecycle};
+use crate::{Run, configure_cli, lifecycle};
 
 const SECURITY_PORT: u16 = 8505;
 const COMPLIANCE_PORT: u16 = 8506;
@@ -26,13 +26,15 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let networks = if options.lightning { Networks::with_lightning() } else { Networks::start() };
     let mut strongroom =
         Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);
+    // Takes effect when the next step restarts the server. `strongroom-server check` reads it.
+    let _ = strongroom.server.monitor();
     let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     let _prices = strongroom.follow_test_prices();
     strongroom.enroll_observer(FAST_OBSERVER_POLL);
     strongroom.observer().start();
     show("services", "a server, 3 MPC signers, an HSM signer, an observer and the chain nodes");
     show("quorum", "2 of 3 approvers");
-    show("prices", "made up, in USD, and signed by `strongroom price follow`");
+    show("prices", "made up, in USD, and signed by `strongroom price-feed`");
 
     println!("== A withdrawal on Litecoin, with a 2-of-3 MPC key (FROST)");
     let (litecoin, transfer) = withdrawal(&strongroom, Network::LITECOIN_REGTEST, "Aurora Capital");
@@ -292,6 +294,7 @@ fn show_next_steps(
     println!("   Approve the pending withdrawal  {}", newcomers.approver);
     println!("   Review the held deposit         {officer_link}");
     println!("   Look around, read-only          {}", newcomers.viewer);
+    println!("   Use the CLI                     {}", configure_cli(&strongroom.desk).1);
     println!("   List withdrawals through the API:");
     let token = root.join("users/auditor.token");
     let url = strongroom.server.url();

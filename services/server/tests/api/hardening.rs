@@ -1,4 +1,4 @@
-//! `strongroom-server setup` writes safe defaults, and `strongroom-server check` warns about weaker
+//! `strongroom-server init` writes safe defaults, and `strongroom-server check` warns about weaker
 //! settings.
 
 use std::fs;
@@ -50,7 +50,7 @@ fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     fs::write(path("enrollments/ada.enrollment"), approver.to_string()).unwrap();
     let config = path("new/strongroom.toml");
     let node = "ethereum=http://127.0.0.1:8545";
-    let setup = ["setup", &path("enrollments"), "--node", node, "--config", &config];
+    let setup = ["init", &path("enrollments"), "--node", node, "--config", &config];
     let setup = |more: &[&str]| admin(&[&setup, more].concat());
     assert!(setup(&[]).is_err(), "a mainnet needs a mirror for approvals");
     let custody = "https://custody.example";
@@ -75,7 +75,7 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     for (name, options) in [("yearly", &[][..]), ("endless", &["--no-expiry"])] {
         let out = home.path(&format!("{name}.token")).display().to_string();
         let arguments = ["--user", &user("eve").to_string(), "--role", "auditor", "--out", &out];
-        home.say_token("issue", &[&arguments, options].concat()).unwrap();
+        home.say_token("create", &[&arguments, options].concat()).unwrap();
     }
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;

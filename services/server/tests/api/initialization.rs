@@ -44,10 +44,10 @@ fn only_its_users_can_sign_the_genesis_message() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
-    let shown = shown.as_str().unwrap();
+    let shown = shown["message"].as_str().unwrap();
     assert!(shown.starts_with("Strongroom genesis message, version 1\n"));
     assert!(shown.contains("a key ceremony needs 2 of board"));
-    let public = cli(&["key", "show", &path("ada.key")]).unwrap();
+    let public = cli(&["approval-key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
     let bob = key_config(&home.path(""), "bob");
     let command = ["genesis", "sign", &path("draft.json"), "--yes", "--config", &bob];
@@ -64,7 +64,8 @@ fn a_passphrase_that_others_can_read_is_refused() {
     let out = home.path("other");
     let file = file.to_str().unwrap().to_owned();
     let out = out.to_str().unwrap();
-    let refused = cli(&["key", "new", "--out", out, "--passphrase-file", &file]).unwrap_err();
+    let refused =
+        cli(&["approval-key", "create", "--out", out, "--passphrase-file", &file]).unwrap_err();
     assert!(refused.to_string().contains("chmod 600"), "{refused}");
 }
 
@@ -89,7 +90,7 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let issue = |user: &str, role: &str, out: &str| {
-        home.say_token("issue", &["--user", user, "--role", role, "--out", &path(out)])
+        home.say_token("create", &["--user", user, "--role", role, "--out", &path(out)])
     };
     let ian = &user("ian").to_string();
     let refused = issue(ian, "approver", "a").unwrap_err();

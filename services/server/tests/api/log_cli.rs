@@ -23,7 +23,7 @@ fn export(log: &Path, to: &Path) {
 }
 
 fn copy(from: &Path, to: &Path) -> anyhow::Result<Value> {
-    admin(&["log", "copy", "--from", &text(from), "--to", &text(to)])
+    admin(&["log", "migrate", "--from", &text(from), "--to", &text(to)])
 }
 
 /// Runs `log recover` with a file, for a server whose log is at `location`.
@@ -109,7 +109,7 @@ fn a_log_is_exported_unchanged_to_a_new_file() {
     let expected = home.path("expected.jsonl");
     export(&log, &expected);
     let to = home.path("log.jsonl");
-    let run = || admin(&["log", "export", "--config", &home.server_config(), "--to", &text(&to)]);
+    let run = || admin(&["log", "export", "--config", &home.server_config(), "--out", &text(&to)]);
     assert_eq!(run().unwrap()["entries"], entries(&log).len());
     assert_eq!(fs::read(&to).unwrap(), fs::read(&expected).unwrap());
     assert!(run().unwrap_err().to_string().contains("File exists"));
@@ -126,14 +126,14 @@ async fn a_lost_server_is_restored_from_its_growing_backup() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let directory = text(&home.path("backup"));
-    let first = run(&home, &["backup", &directory]).unwrap();
+    let first = run(&home, &["backup", "--out", &directory]).unwrap();
     assert_eq!(first["added"], first["head"]["position"]);
     assert!(home.path("data/last-backup").exists());
     let token = home.token("ian");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let opened = server.post(&token, "/accounts", "key", &body).await;
     assert!(opened.status < 300, "{opened:?}");
-    let second = run(&home, &["backup", &directory]).unwrap();
+    let second = run(&home, &["backup", "--out", &directory]).unwrap();
     let position = |report: &Value| report["head"]["position"].as_u64().unwrap();
     assert!(position(&second) > position(&first));
     assert_eq!(second["added"], position(&second) - position(&first));
@@ -159,9 +159,10 @@ async fn backups_and_restores_overwrite_nothing() {
     let server = home.serve().await;
     let directory = text(&home.path("backup"));
     fs::copy(home.path("passphrase"), home.path("data/passphrase")).unwrap();
-    run(&home, &["backup", &directory]).unwrap();
+    run(&home, &["backup", "--out", &directory]).unwrap();
     assert!(!home.path("backup/passphrase").exists());
-    let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err().to_string();
+    let refused =
+        run(&home, &["backup", "--out", &text(&home.path("data"))]).unwrap_err().to_string();
     assert!(refused.contains("is the server's data directory"), "{refused}");
     for words in [["restore", directory.as_str()], ["log", "recover"]] {
         let refused = run(&home, &words).unwrap_err().to_string();
@@ -176,7 +177,7 @@ async fn backups_and_restores_overwrite_nothing() {
     assert_eq!(restored["state"], "kept as it was");
     assert_eq!(entries(&home.path("data/log.db")), whole);
     fs::write(home.path("backup/seal"), "another server's").unwrap();
-    let refused = run(&home, &["backup", &directory]).unwrap_err().to_string();
+    let refused = run(&home, &["backup", "--out", &directory]).unwrap_err().to_string();
     assert!(refused.contains("keys of another server"), "{refused}");
 }
 
@@ -186,10 +187,10 @@ fn a_backup_gets_new_keys_and_never_loses_them() {
     home.configured("");
     let standby = home.twin();
     let directory = text(&home.path("backup"));
-    run(&home, &["backup", &directory]).unwrap();
-    run(&home, &["identity", "renew"]).unwrap();
-    run(&home, &["backup", &directory]).unwrap();
-    let refused = run(&standby, &["backup", &directory]).unwrap_err().to_string();
+    run(&home, &["backup", "--out", &directory]).unwrap();
+    run(&home, &["keys", "rotate"]).unwrap();
+    run(&home, &["backup", "--out", &directory]).unwrap();
+    let refused = run(&standby, &["backup", "--out", &directory]).unwrap_err().to_string();
     assert!(refused.contains("that this server lacks"), "{refused}");
     for name in ["log-key.sealed", "log-key-ml-dsa-44.sealed", "server-key.sealed"] {
         let file = |directory: &str| fs::read(home.path(directory).join(name)).unwrap();
@@ -202,17 +203,17 @@ fn only_the_new_passphrase_opens_resealed_keys() {
     let home = ServerHome::new();
     home.configured("");
     let earlier = text(&home.path("earlier"));
-    run(&home, &["backup", &earlier]).unwrap();
+    run(&home, &["backup", "--out", &earlier]).unwrap();
     let passphrase = home.path("passphrase.new");
     write_private(&passphrase, "a passphrase that the attacker has never seen");
     // The second run simulates a retry after a crash.
     for _ in 0..2 {
-        run(&home, &["identity", "reseal", "--to", &text(&passphrase)]).unwrap();
+        run(&home, &["keys", "reseal", "--new-passphrase-file", &text(&passphrase)]).unwrap();
     }
-    run(&home, &["identity", "renew"]).unwrap_err();
+    run(&home, &["keys", "rotate"]).unwrap_err();
     fs::rename(passphrase, home.path("passphrase")).unwrap();
-    run(&home, &["identity", "renew"]).unwrap();
-    let refused = run(&home, &["backup", &earlier]).unwrap_err().to_string();
+    run(&home, &["keys", "rotate"]).unwrap();
+    let refused = run(&home, &["backup", "--out", &earlier]).unwrap_err().to_string();
     assert!(refused.contains("another passphrase"), "{refused}");
 }
 
@@ -222,7 +223,7 @@ fn a_bad_location_is_refused_before_anything_is_read() {
     let home = ServerHome::new();
     let log = text(&home.path("data/log.db"));
     let refuse = |place: &str| {
-        admin(&["log", "copy", "--from", &log, "--to", place]).unwrap_err().to_string()
+        admin(&["log", "migrate", "--from", &log, "--to", place]).unwrap_err().to_string()
     };
     let refused = refuse("postgres://ledger:hunter2@db/ledger");
     assert!(refused.contains("password") && !refused.contains("hunter2"), "{refused}");

@@ -252,7 +252,8 @@ async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     let key_directory = path("observer.key");
     let passphrase = path("passphrase");
     let key =
-        cli(&["key", "new", "--out", &key_directory, "--passphrase-file", &passphrase]).unwrap();
+        cli(&["approval-key", "create", "--out", &key_directory, "--passphrase-file", &passphrase])
+            .unwrap();
     home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
     let server = home.serve_for_service_accounts("").await;
     let mut pager = Receiver::start().await;

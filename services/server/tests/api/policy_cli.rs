@@ -2,14 +2,14 @@
 
 use std::{fs, path::Path};
 
-use crate::home::{ServerHome, admin, cli, payment};
+use crate::home::{ServerHome, admin_text, cli, cli_text, payment};
 
 fn text(path: &Path) -> String {
     path.to_str().unwrap().to_owned()
 }
 
 #[tokio::test]
-async fn a_dry_run_decides_about_all_past_requests() {
+async fn a_backtest_decides_about_all_past_requests() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
@@ -27,8 +27,7 @@ async fn a_dry_run_decides_about_all_past_requests() {
     let policy = text(&policy);
     let config = home.server_config();
     // While the server runs.
-    let result = admin(&["policy", "dry-run", &policy, "--config", &config]).unwrap();
-    let result = result.as_str().unwrap();
+    let result = admin_text(&["policy", "backtest", &policy, "--config", &config]).unwrap();
     assert!(result.contains("would have been refused: small: "), "{result}");
     assert!(result.contains("1 of 2 requests"), "{result}");
     assert!(result.contains("0.01000000 LTC"), "{result}");
@@ -39,13 +38,12 @@ async fn a_dry_run_decides_about_all_past_requests() {
 async fn a_policy_file_is_proposed_as_the_next_version() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let config = home.server_config();
-    let in_force = admin(&["policy", "show", "--config", &config]).unwrap();
+    let user_config = text(&home.user_config("ian", &server.url));
+    let in_force = cli_text(&["policy", "show", "--config", &user_config]).unwrap();
     let more = "[[rule]]\nid = \"pause\"\ndelay = \"1h\"\n";
     let policy = home.path("proposed.toml");
-    fs::write(&policy, format!("{}\n{more}", in_force.as_str().unwrap())).unwrap();
+    fs::write(&policy, format!("{in_force}\n{more}")).unwrap();
     let policy = text(&policy);
-    let user_config = text(&home.user_config("ian", &server.url));
     let propose = ["policy", "propose", &policy, "--config", &user_config];
     let proposal = cli(&propose).unwrap()["id"].as_str().unwrap().to_owned();
     let approval = server.get(&home.token("bob"), &format!("/approvals/{proposal}/message")).await;

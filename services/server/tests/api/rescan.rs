@@ -87,7 +87,7 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     until_at_tip(&server).await;
     assert_eq!(take_downloads(), (110..=TIP).collect::<Vec<_>>());
     let backup = home.path("backup").display().to_string();
-    run(&["backup", &backup]).unwrap();
+    run(&["backup", "--out", &backup]).unwrap();
     server.stop().await;
 
     fs::remove_dir_all(home.path("data")).unwrap();
@@ -98,7 +98,7 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
 
     assert!(run(&["rescan", "bitcoin", "--from", "0"]).is_err(), "it has no node");
     assert!(run(&["rescan", "litecoin-regtest", "--from", "109"]).is_err(), "below birth_height");
-    run(&["rescan", "litecoin-regtest", "--from", "120"]).unwrap();
+    run(&["rescan", "litecoin-regtest", "--from", "120", "--no-wait"]).unwrap();
     until("the rescan", async || downloads.lock().unwrap().len() >= (120..=TIP).count()).await;
     assert_eq!(take_downloads(), (120..=TIP).collect::<Vec<_>>());
     server.stop().await;

@@ -20,7 +20,7 @@ fn with_officer() -> ServerHome {
 fn issue_token(home: &ServerHome, file: &str, name: &str, role: &str) {
     let out = home.path(&format!("{file}.token")).display().to_string();
     let arguments = ["--user", &user(name).to_string(), "--role", role, "--out", &out];
-    home.say_token("issue", &arguments).unwrap();
+    home.say_token("create", &arguments).unwrap();
 }
 
 /// Runs `strongroom user` with the token `file`.
@@ -41,7 +41,7 @@ async fn approve(home: &ServerHome, server: &Running, names: &[&str], proposal: 
         // Only the CLI has Ada's key.
         if *name == "ada" {
             let config = home.user_config(name, &server.url).display().to_string();
-            cli(&["approve", proposal, "--yes", "--config", &config]).unwrap();
+            cli(&["approval", "approve", proposal, "--yes", "--config", &config]).unwrap();
             continue;
         }
         let body = server.signed(home, name, proposal).await;

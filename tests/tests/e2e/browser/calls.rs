@@ -109,18 +109,11 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
 
 /// Requests the call on the command line, and returns its proposal.
 fn request_swap(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
-    let desk = &strongroom.desk;
-    let output = desk
-        .binaries
-        .cli()
-        .args(["wallet", "pay", "2", contract, "--call", "swap", "--value", "least=1.5"])
-        .args(["--wallet", &custody.wallet, "--account", &custody.account, "--config"])
-        .arg(desk.institution.initiator.config(&desk.url))
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let printed = String::from_utf8(output.stdout).unwrap();
-    printed.lines().next().unwrap().rsplit(' ').next().unwrap().to_owned()
+    let create = ["transaction", "create", "2 COIN", "--to", contract, "--external-id", "swap-1"];
+    let call = ["--call", "swap", "--value", "least=1.5 COIN"];
+    let payer = ["--wallet", &custody.wallet, "--account", &custody.account];
+    let transaction = strongroom.desk.run_cli(&[&create[..], &call, &payer].concat()).unwrap();
+    text(&transaction, "approval_id")
 }
 
 /// Waits for the allowance transfer with this index. Returns its ID and that of its call.

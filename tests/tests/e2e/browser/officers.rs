@@ -38,7 +38,7 @@ fn officer(deployment: &Deployment) -> Client {
     let file = deployment.root.join("compliance.token");
     let id = &desk.institution.approvers[1].id;
     let mut issue = desk.binaries.server();
-    issue.args(["token", "issue", "--user", id, "--role", "compliance", "--config"]);
+    issue.args(["api-token", "create", "--user", id, "--role", "compliance", "--config"]);
     issue.arg(deployment.server.config());
     let issued = issue.arg("--out").arg(&file).output().unwrap();
     assert!(issued.status.success(), "{issued:?}");
@@ -123,10 +123,10 @@ impl<'a> Vasp<'a> {
     /// which receives messages about the payment there, and gave it to the client.
     fn name_payee(&self, other: &Self) {
         let at = ["--network", NETWORK.name(), "--address", &other.custody.address];
-        let create_address = [["travel", "address", &other.client].as_slice(), &at].concat();
+        let create_address = [["travel-rule", "address", &other.client].as_slice(), &at].concat();
         let to = text(&other.compliance.run(&create_address), "travel_address");
         let who = ["--person", &other.person, "--travel-address", &to];
-        let named = [["travel", "payee", &self.client].as_slice(), &at, &who].concat();
+        let named = [["travel-rule", "payee", &self.client].as_slice(), &at, &who].concat();
         self.compliance.run(&named);
     }
 

@@ -8,9 +8,9 @@ use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 
-/// The output of a command: its JSON responses, and its error text.
+/// The output of a command: its JSON response (null if it printed none), and its error text.
 struct CommandOutput {
-    responses: Vec<Value>,
+    response: Value,
     complaint: String,
     went_well: bool,
 }
@@ -18,14 +18,14 @@ struct CommandOutput {
 impl CommandOutput {
     fn proposal(&self) -> String {
         assert!(self.went_well, "{}", self.complaint);
-        let response = &self.responses[0];
+        let response = &self.response;
         // The response to a key change isn't an approval request, but names one.
         text(response, if response["object"] == "approval" { "id" } else { "proposal" })
     }
 
     /// Checks that the command failed and its error contains all these texts.
     fn complains(&self, parts: &[&str]) {
-        assert!(!self.went_well, "{:?}", self.responses);
+        assert!(!self.went_well, "{}", self.response);
         for part in parts {
             assert!(self.complaint.contains(part), "no {part} in {}", self.complaint);
         }
@@ -43,12 +43,12 @@ fn console_at(
     arguments: &[&str],
 ) -> CommandOutput {
     let mut command = strongroom.desk.binaries.cli();
-    command.args(arguments).arg("--config").arg(user.config(server));
+    command.args(arguments).args(["--json", "--config"]).arg(user.config(server));
     let output = command.output().unwrap();
-    let responses = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
-    let responses = responses.collect::<Result<_, _>>().unwrap();
+    let printed = Some(&output.stdout).filter(|stdout| !stdout.is_empty());
+    let response = printed.map_or(Value::Null, |json| serde_json::from_slice(json).unwrap());
     let complaint = String::from_utf8(output.stderr).unwrap();
-    CommandOutput { responses, complaint, went_well: output.status.success() }
+    CommandOutput { response, complaint, went_well: output.status.success() }
 }
 
 /// Runs a command as the initiator and approves its proposal.
@@ -82,10 +82,10 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     console(&strongroom, &institution.auditor, &asks).complains(&["code role_missing"]);
     let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
     unreachable.complains(&["http://127.0.0.1:9", "refused"]);
-    refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", "signer-1"]);
+    refused(&strongroom, &["key", "reshare", &key.id, "--add", &ids[0]], &["code ", "signer-1"]);
     refused(&strongroom, &["key", "refresh", "not-a-key"], &["not-a-key"]);
     let stranger = uuid::Uuid::now_v7().to_string();
-    refused(&strongroom, &["key", "add", &key.id, "--signer", &stranger], &["code ", &stranger]);
+    refused(&strongroom, &["key", "reshare", &key.id, "--add", &stranger], &["code ", &stranger]);
 
     // Adds a new signer. A wrong enrollment file is tried before the right one.
     let new = add_signer(&mut strongroom);
@@ -95,17 +95,21 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     refused(&strongroom, &["signer", "enroll", &genesis], &[&genesis]);
     agreed(&strongroom, &["signer", "enroll", &file]);
     strongroom.desk.await_signer(&joins);
-    changed_by(&strongroom, &key, &["key", "add", &key.id, "--signer", &joins]);
+    changed_by(&strongroom, &key, &["key", "reshare", &key.id, "--add", &joins]);
     assert_eq!(key.participants().len(), 4);
     strongroom.signers[1].kill();
     refused(
         &strongroom,
-        &["key", "replace", &key.id, "--old", &ids[1], "--new", &joins],
+        &["key", "reshare", &key.id, "--remove", &ids[1], "--add", &joins],
         &["code ceremony_plan", "signer-5"],
     );
-    changed_by(&strongroom, &key, &["key", "refresh", &key.id, "--without", &ids[1]]);
+    changed_by(&strongroom, &key, &["key", "reshare", &key.id, "--remove", &ids[1]]);
     strongroom.signers[1].start();
-    changed_by(&strongroom, &key, &["key", "replace", &key.id, "--old", &joins, "--new", &ids[1]]);
+    changed_by(
+        &strongroom,
+        &key,
+        &["key", "reshare", &key.id, "--remove", &joins, "--add", &ids[1]],
+    );
     assert!(key.participants().contains(&ids[1]) && !key.participants().contains(&joins));
     strongroom.withdraw(&payment);
 
@@ -146,11 +150,12 @@ fn wallet(strongroom: &Deployment, participants: &[&str]) -> (String, String) {
 /// Writes a file that names the successor of each wallet, and returns its path.
 fn plan(path: &Path, fee_account: &str, successors: &[(&str, &str)]) -> String {
     let entry = |(wallet, successor): &(&str, &str)| {
-        json!({"wallet": wallet, "successor": successor, "fee_account": fee_account,
-            "max_fee": "500000"})
+        format!(
+            "[[rotation]]\nwallet = {wallet:?}\nsuccessor = {successor:?}\n\
+             fee_account = {fee_account:?}\nmax_fee = \"0.005 LTC\"\n"
+        )
     };
-    let plan: Vec<Value> = successors.iter().map(entry).collect();
-    std::fs::write(path, serde_json::to_vec(&plan).unwrap()).unwrap();
+    std::fs::write(path, successors.iter().map(entry).collect::<String>()).unwrap();
     path.display().to_string()
 }
 
@@ -171,18 +176,19 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
         ["wallet", "rotate", &second, "--successor", &second, "--fee-account", &account];
     refused(
         &strongroom,
-        &[&to_itself[..], &["--max-fee", "500000"]].concat(),
+        &[&to_itself[..], &["--max-fee", "0.005 LTC"]].concat(),
         &["rotation_invalid"],
     );
     let to_safe = ["wallet", "rotate", &second, "--successor", &safe, "--fee-account", &account];
-    agreed(&strongroom, &[&to_safe[..], &["--max-fee", "500000"]].concat());
+    agreed(&strongroom, &[&to_safe[..], &["--max-fee", "0.005 LTC"]].concat());
     retired(&strongroom, &second_key);
 
-    let path = strongroom.root.join("plan.json");
+    let path = strongroom.root.join("plan.toml");
     let short = plan(&path, &account, &[(&old, &safe)]);
     let rotate_all = ["wallet", "rotate-all", "--signer", &ids[0], "--plan", &short];
-    refused(&strongroom, &rotate_all, &["must also contain", &third]);
-    std::fs::write(&path, "[{}]").unwrap();
+    let abbreviated = strongroom_domain::IdOrLabel::abbreviate(&third);
+    refused(&strongroom, &rotate_all, &["must also contain", &abbreviated]);
+    std::fs::write(&path, "[[rotation]]\n").unwrap();
     refused(&strongroom, &rotate_all, &[&short, "wallet"]);
     // A wallet that can't be rotated doesn't block the others. Repeating the command retries only
     // the failed one.
@@ -190,21 +196,29 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     let output = console(&strongroom, &initiator, &rotate_all);
     output.complains(&["1 of 2 wallets"]);
     let response_for = |output: &CommandOutput, wallet: &str| {
-        output.responses.iter().find(|response| response["wallet"] == wallet).unwrap().clone()
+        output
+            .response
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|outcome| outcome["wallet_id"] == wallet)
+            .unwrap()
+            .clone()
     };
-    assert!(
-        text(&response_for(&output, &third), "not_asked").contains("rotation_invalid"),
-        "{wrong}"
-    );
-    strongroom.desk.approve(&text(&response_for(&output, &old)["asked"], "id"));
+    assert!(text(&response_for(&output, &third), "error").contains("rotation_invalid"), "{wrong}");
+    strongroom.desk.approve(&text(&response_for(&output, &old)["approval"], "id"));
     plan(&path, &account, &[(&third, &safe), (&old, &safe)]);
     let output = console(&strongroom, &initiator, &rotate_all);
-    assert!(output.went_well && output.responses.len() == 1, "{}", output.complaint);
-    strongroom.desk.approve(&text(&response_for(&output, &third)["asked"], "id"));
+    assert!(
+        output.went_well && output.response.as_array().unwrap().len() == 1,
+        "{}",
+        output.complaint
+    );
+    strongroom.desk.approve(&text(&response_for(&output, &third)["approval"], "id"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
     let output = console(&strongroom, &initiator, &rotate_all);
-    assert_eq!(output.responses, [json!({"wallets": []})], "{}", output.complaint);
+    assert_eq!(output.response, json!([]), "{}", output.complaint);
 
     // The audit tool shows the whole history.
     let log = strongroom.log_file().display().to_string();

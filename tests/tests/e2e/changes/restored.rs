@@ -3,7 +3,6 @@
 
 use super::start;
 use serde_json::{Value, json};
-use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
@@ -25,10 +24,7 @@ impl Terminal {
     fn spawn(signer: &SignerProcess, binaries: &Command, arguments: &[&str]) -> Self {
         let program = binaries.get_program().to_str().unwrap().to_owned();
         let config = signer.directory.join("signer.toml").display().to_string();
-        let mut line = format!("stty -echo; {program} {} --config {config}", arguments[0]);
-        for argument in &arguments[1..] {
-            write!(line, " {argument}").unwrap();
-        }
+        let line = format!("stty -echo; {program} {} --config {config}", arguments.join(" "));
         let mut child = Command::new("script")
             .args(["--quiet", "--return", "--flush", "--command", &line, "/dev/null"])
             .stdin(Stdio::piped())
@@ -92,8 +88,8 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     let officers = strongroom.desk.institution.approvers.iter().take(3);
     let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
     let word = word_file.to_str().unwrap();
-    let mut arguments = vec!["backup", "--key", key, "--officers", &officers];
-    arguments.extend(["--threshold", "2", "--confirmation", word]);
+    let mut arguments = vec!["share", "backup", "--key", key, "--officers", &officers];
+    arguments.extend(["--threshold", "2", "--out", word]);
     let mut terminal = at_terminal(strongroom, signer, &arguments);
     terminal.until("Press Enter to continue");
     terminal.types("");
@@ -117,7 +113,7 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
 /// Types shards 3 and 1, after first entering shard 1's mnemonic with a wrong number. Any two of
 /// the three shards are enough.
 fn restore(strongroom: &Deployment, key: &str, signer: usize, shards: &[String]) {
-    let arguments = ["restore", "--key", key];
+    let arguments = ["share", "restore", "--key", key];
     let mut terminal = at_terminal(strongroom, signer, &arguments);
     terminal.until("Type the shard's number");
     terminal.types(&format!("2 {}", shards[0]));
@@ -223,9 +219,9 @@ fn backup_shards_are_shown_only_in_a_terminal() {
     let key = strongroom.desk.key(Network::LITECOIN_REGTEST);
     let signer = &strongroom.signers[0];
     let mut command = strongroom.desk.binaries.signer();
-    command.args(["backup", "--key", &key, "--threshold", "2", "--officers"]);
+    command.args(["share", "backup", "--key", &key, "--threshold", "2", "--officers"]);
     let officers = &strongroom.desk.institution.approvers;
-    command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--confirmation");
+    command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--out");
     command.arg(signer.directory.join("word.json")).arg("--config");
     let output = command.arg(signer.directory.join("signer.toml")).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -40,8 +40,8 @@ impl SignerHost {
         let hsm = with_hsm.then(|| Hsm::init(&directory));
         let mut host = Self { name: name.to_owned(), id: String::new(), directory, hsm };
         let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
-        let who = ["--name", name, "--custodian", first, "--custodian", second];
-        let mut terminal = host.open(desk, "init", &who);
+        let who = [name, "--custodian", first, "--custodian", second];
+        let mut terminal = host.open(desk, &["init"], &who);
         for _ in [first, second] {
             terminal.respond("choose a passphrase, alone:", PASSPHRASE);
             terminal.respond("Type it again:", PASSPHRASE);
@@ -58,7 +58,7 @@ impl SignerHost {
         fs::write(host.enrollment(), &enrollment).unwrap();
         host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
         let mut pin = desk.binaries.signer();
-        pin.arg("pin").arg("--data").arg(host.data());
+        pin.arg("trust").arg("--data").arg(host.data());
         // No server connects to this signer, so the second half of the pin has no effect.
         pin.arg(format!("{}:{}", desk.institution.genesis, "0".repeat(64)));
         let pinned = pin.output().unwrap();
@@ -75,15 +75,16 @@ impl SignerHost {
     }
 
     /// Starts the signer binary in a terminal. A trace shows which sockets it opens.
-    fn open(&self, desk: &Desk, command: &str, arguments: &[&str]) -> Terminal {
+    fn open(&self, desk: &Desk, command: &[&str], arguments: &[&str]) -> Terminal {
         let trace = self.directory.join("trace");
         let data = self.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
         let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
         let program = desk.binaries.signer();
         let traced = ["strace", "-f", "-qq", "-e", "trace=socket", "-o", trace.to_str().unwrap()];
-        let signer = [program.get_program().to_str().unwrap(), command, "--data"];
-        let signer = [&signer[..], &[data.to_str().unwrap()], arguments].concat();
+        let program = [program.get_program().to_str().unwrap()];
+        let signer =
+            [&program[..], command, &["--data", data.to_str().unwrap()], arguments].concat();
         Terminal::open(&[&["env", hsm.as_str()][..], &traced, &signer].concat())
     }
 
@@ -92,7 +93,8 @@ impl SignerHost {
     pub(super) fn run_offline_session(&self, desk: &Desk, decide: Decide<'_>) -> String {
         let medium = TempDir::new().unwrap();
         let to = medium.path().to_str().unwrap();
-        let exported = server(desk, &["airgap", "export", &self.id, "--out", to]).output().unwrap();
+        let exported =
+            server(desk, &["signer", "airgap", "export", &self.id, "--out", to]).output().unwrap();
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
         let mut arguments = vec!["--in".to_owned(), to.to_owned()];
         if let Some(hsm) = &self.hsm {
@@ -101,7 +103,7 @@ impl SignerHost {
             arguments.extend(["--hsm".to_owned(), path.to_str().unwrap().to_owned()]);
         }
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        let mut terminal = self.open(desk, "airgap", &arguments);
+        let mut terminal = self.open(desk, &["airgap", "sign"], &arguments);
         terminal.respond("type the time, such as 2026-03-17T10:42:", "");
         for number in ["1", "2"] {
             terminal.respond("type your number:", number);
@@ -125,18 +127,18 @@ impl SignerHost {
         assert!(opened.all(is_allowed), "{sockets}");
         let exported = String::from_utf8(exported.stdout).unwrap().replace(to, "/media/disc");
         format!(
-            "$ strongroom airgap export {} --out /media/disc\n{exported}\n\
-             $ strongroom-signer airgap --data /data --in /media/disc\n{shown}\n\
-             $ zbarcam --raw | strongroom airgap import\n{imported}",
+            "$ strongroom signer airgap export {} --out /media/disc\n{exported}\n\
+             $ strongroom-signer airgap sign --data /data --in /media/disc\n{shown}\n\
+             $ zbarcam --raw | strongroom signer airgap import\n{imported}",
             self.id
         )
     }
 }
 
-/// Photographs the codes on the screen until `strongroom airgap import` has all of them. Returns
+/// Photographs the codes on the screen until `strongroom signer airgap import` has all of them. Returns
 /// its output.
 fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
-    let mut import = server(desk, &["airgap", "import"]);
+    let mut import = server(desk, &["signer", "airgap", "import"]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     for number in 0..400 {
@@ -159,7 +161,7 @@ fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
 /// Sends the server a signed transaction through QR codes, as a hardware wallet displays them.
 pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
     let mut codes = AnimatedQr::new(Content::Psbt, &fs::read(psbt).unwrap()).unwrap();
-    let mut import = server(desk, &["psbt", "import", transfer]);
+    let mut import = server(desk, &["transaction", "psbt", "import", transfer]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     for _ in 0..400 {

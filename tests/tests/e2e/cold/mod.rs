@@ -151,7 +151,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let offline_sessions = desk.initiator().get("/offline-sessions").ok();
     assert!(offline_sessions.to_string().contains("unannounced session"), "{offline_sessions}");
     let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
-    multisig::psbt(&strongroom, &["export", &refill, out.to_str().unwrap()]).unwrap();
+    multisig::psbt(&strongroom, &["export", &refill, "--out", out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
     multisig::sign(&strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
     show_signed(desk, &refill, &back);

@@ -24,8 +24,8 @@ const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
     let signer = cluster.signers[signer].process();
     let mut command = Binaries::built().signer();
-    command.arg(arguments[0]).arg("--config").arg(signer.directory.join("signer.toml"));
-    command.args(&arguments[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.args(arguments).arg("--config").arg(signer.directory.join("signer.toml"));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
     command.stderr(Stdio::piped());
     if let Some(hsm) = &signer.hsm {
         command.env("SOFTHSM2_CONF", &hsm.configuration);
@@ -77,23 +77,24 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     cluster.settle(&[0, HSM]);
     // The signer is running meanwhile.
     let id = wallet.id.to_string();
-    let shown = done(&desk(&cluster, 0, &["address", "--wallet", &id, "--index", "0"], ""));
+    let shown = done(&desk(&cluster, 0, &["verify-address", "--wallet", &id, "--index", "0"], ""));
     assert!(shown.contains(wallet.deposit.as_str()), "{shown}");
     assert!(shown.contains(&format!("m/0/0 of key {}", wallet.key)), "{shown}");
     let deposit = wallet.deposit.to_string();
-    done(&desk(&cluster, 0, &["address", "--wallet", &id, "--address", &deposit], ""));
+    done(&desk(&cluster, 0, &["verify-address", "--wallet", &id, "--address", &deposit], ""));
     let token = hsm.id.to_string();
-    let shown = done(&desk(&cluster, HSM, &["address", "--wallet", &token, "--index", "0"], ""));
+    let shown =
+        done(&desk(&cluster, HSM, &["verify-address", "--wallet", &token, "--index", "0"], ""));
     assert!(shown.contains(hsm.deposit.as_str()), "{shown}");
 
     let stranger = unknown_address(Network::LITECOIN_REGTEST);
     for which in [["--index", "1"], ["--address", stranger.as_str()]] {
-        let arguments = ["address", "--wallet", &id, which[0], which[1]];
+        let arguments = ["verify-address", "--wallet", &id, which[0], which[1]];
         refused(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");
     }
     // A signer without a share of the key reports that.
     cluster.settle(&[HSM]);
-    let strange = desk(&cluster, HSM, &["address", "--wallet", &id, "--index", "0"], "");
+    let strange = desk(&cluster, HSM, &["verify-address", "--wallet", &id, "--index", "0"], "");
     assert!(!strange.status.success(), "{}", said(&strange));
     cluster.pays(&wallet);
 }
@@ -107,7 +108,7 @@ impl Shards {
     }
 }
 
-/// Runs `strongroom-signer backup`, and records the backup in the log.
+/// Runs `strongroom-signer share backup`, and records the backup in the log.
 pub(super) fn back_up(
     cluster: &mut Cluster,
     signer: usize,
@@ -123,8 +124,8 @@ pub(super) fn back_up(
     let ids = ids.join(",");
     let shards = directory.to_str().unwrap();
     let to = word_file.to_str().unwrap();
-    let arguments = ["backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", shards, "--confirmation", to]].concat();
+    let arguments = ["share", "backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
+    let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
     let shown = done(&desk(cluster, signer, &arguments, ""));
     let backed_up: BackedUp = read(&word_file);
     let shards = Shards(directory);
@@ -227,9 +228,8 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let shards = directory.to_str().unwrap();
     let confirmation = directory.join("word.json");
     let confirmation = confirmation.to_str().unwrap();
-    let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
-    let arguments =
-        [arguments.as_slice(), &["--to-files", shards, "--confirmation", confirmation]].concat();
+    let arguments = ["share", "backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
+    let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", confirmation]].concat();
     refused(&desk(&cluster, 0, &arguments, ""), "officer is listed twice");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
@@ -252,9 +252,10 @@ fn shards_of_two_shares_need_different_officers() {
     let confirmation = directory.join("confirmation.json");
     let key = key.to_string();
     let same = format!("{},{}", OFFICERS[0], OFFICERS[1]);
-    let mut arguments = vec!["backup", "--key", &key, "--officers", &same, "--threshold", "2"];
+    let mut arguments =
+        vec!["share", "backup", "--key", &key, "--officers", &same, "--threshold", "2"];
     arguments.extend(["--to-files", directory.to_str().unwrap()]);
-    arguments.extend(["--confirmation", confirmation.to_str().unwrap()]);
+    arguments.extend(["--out", confirmation.to_str().unwrap()]);
     refused(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 
@@ -279,7 +280,7 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
 
     let key_text = key.to_string();
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
-    let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
+    let drill = ["share", "drill", "--key", &key_text, "--out", drill_file.to_str().unwrap()];
     let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
     // Tries another signer's shard, a wrong number, a changed word, and too few shards.
     let foreign = [shards.line(1), others.line(2)].concat();
@@ -300,7 +301,7 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     cluster.pays(&wallet);
 
     // Restoring needs an approval, and a signer that isn't running.
-    let restore = ["restore", "--key", &key_text];
+    let restore = ["share", "restore", "--key", &key_text];
     refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "");
     cluster.signers[0].stop();
     refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");

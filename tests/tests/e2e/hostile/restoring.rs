@@ -33,7 +33,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     cluster.signers[0].stop();
     std::fs::remove_file(&share).unwrap();
     let key_text = key.to_string();
-    let restore = ["restore", "--key", &key_text];
+    let restore = ["share", "restore", "--key", &key_text];
     refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
     cluster.signers[0].start();
     let epoch = ask_restore(&mut cluster, key);
@@ -53,7 +53,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     // The shards belong to an old epoch.
     cluster.settle(&[0]);
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
-    let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
+    let drill = ["share", "drill", "--key", &key_text, "--out", drill_file.to_str().unwrap()];
     refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }
 
@@ -76,7 +76,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     cluster.settle(&PARTICIPANTS);
     cluster.signers[0].stop();
     let key_text = key.to_string();
-    let restore = ["restore", "--key", &key_text];
+    let restore = ["share", "restore", "--key", &key_text];
     done(&desk(&cluster, 0, &restore, &[shards.line(1), shards.line(3)].concat()));
     cluster.signers[0].start();
     let reason = any_failure();

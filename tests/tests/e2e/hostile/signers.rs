@@ -37,7 +37,7 @@ use strongroom_transport::TlsKey;
 
 use super::link::Link;
 
-/// Creates a signer's files, like `strongroom-signer setup`.
+/// Creates a signer's files, like `strongroom-signer init`.
 pub(super) fn init(data: &Path, name: &str) -> governance::Enrollment {
     let identity = Identity::create_under(data, name, &quick_key()).unwrap();
     Journal::create(&data.join("journal")).unwrap();

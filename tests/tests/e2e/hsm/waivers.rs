@@ -68,10 +68,10 @@ fn a_key_with_weaker_guarantees_signs_only_if_its_quorum_approved_them() {
 
     imitate_nethsm(&mut strongroom);
     let (code, report) = check(&strongroom, &[SINGLE]);
-    assert_eq!(code, Some(3), "{report}");
+    assert_eq!(code, Some(10), "{report}");
     assert!(report.contains("needs waiver unproven_origin, multi_purpose"), "{report}");
     let (code, report) = check(&strongroom, &[]);
-    assert_eq!(code, Some(4), "{report}");
+    assert_eq!(code, Some(11), "{report}");
     assert!(report.contains("unsupported: CKM_AES_GCM"), "{report}");
 
     for protocol in [SINGLE, MULTISIG] {

@@ -151,7 +151,7 @@ fn another_log_is_refused(strongroom: &Deployment, mirror: &mut Mirror) {
     // A data directory belongs to one log.
     mirror.stop();
     edit_config(mirror, genesis, &other);
-    let output = mirror.command(&["serve"]).output().unwrap();
+    let output = mirror.command(&["run"]).output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && errors.contains("another log"), "{errors}");
     edit_config(mirror, &other, genesis);

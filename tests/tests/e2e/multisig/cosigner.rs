@@ -28,7 +28,7 @@ impl Cosigner {
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
         let cosigner = Self { data, passphrase };
         let arguments =
-            [["offline", "new"].map(OsStr::new).as_slice(), &cosigner.key_arguments()].concat();
+            [["multisig", "create"].map(OsStr::new).as_slice(), &cosigner.key_arguments()].concat();
         let piped = binaries.signer().args(&arguments).output().unwrap();
         assert!(!piped.status.success(), "words are for a terminal");
         assert!(!cosigner.data.exists());
@@ -91,13 +91,13 @@ pub(super) fn with_fee(refused: &str, leaves: &str) -> String {
     format!("{expected}\n")
 }
 
-/// Runs `strongroom-signer offline …`. Returns its output, or its error if it refuses.
+/// Runs `strongroom-signer multisig …`. Returns its output, or its error if it refuses.
 pub(super) fn offline(
     binaries: &Binaries,
     arguments: impl IntoIterator<Item: AsRef<OsStr>>,
     typed: &str,
 ) -> Result<String, String> {
-    run(binaries.signer().arg("offline").args(arguments), typed)
+    run(binaries.signer().arg("multisig").args(arguments), typed)
 }
 
 /// Runs a program with typed input. Returns its output, or its error if it refuses.

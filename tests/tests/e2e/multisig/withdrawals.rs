@@ -71,9 +71,9 @@ fn payment(strongroom: &Deployment, custody: &Custody, amount: u128) -> Payment 
     custody.withdrawal(&strongroom.allowlisted_address(NETWORK), amount)
 }
 
-/// Runs `strongroom psbt …` as the initiator.
+/// Runs `strongroom transaction psbt …` as the initiator.
 pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value, String> {
-    strongroom.desk.run_cli(&[&["psbt"], arguments].concat())
+    strongroom.desk.run_cli(&[&["transaction", "psbt"], arguments].concat())
 }
 
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
@@ -143,7 +143,7 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     strongroom.server.start();
     let out = strongroom.root.join("out");
     let back = strongroom.root.join("back");
-    psbt(&strongroom, &["export", &transfer, out.to_str().unwrap()]).unwrap();
+    psbt(&strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
     let nothing = psbt(&strongroom, &["import", &transfer, out.to_str().unwrap()]).unwrap_err();
     assert!(nothing.contains("nothing new"), "{nothing}");
     let shown =
@@ -187,7 +187,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let transfer = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount));
     strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(3, 7));
     let mut psbt_file = strongroom.root.join("out");
-    psbt(&strongroom, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
+    psbt(&strongroom, &["export", &transfer, "--out", psbt_file.to_str().unwrap()]).unwrap();
     for (number, host) in hosts.iter().take(4).enumerate() {
         let signed = strongroom.root.join(format!("signed-{number}"));
         sign(
@@ -299,7 +299,7 @@ impl CosignerSession<'_> {
         let transfer = strongroom.desk.start_withdrawal(&payment(strongroom, custody, amount));
         strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(1, 2));
         let (out, back) = self.files(name);
-        psbt(strongroom, &["export", &transfer, out.to_str().unwrap()]).unwrap();
+        psbt(strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
         sign(
             strongroom,
             custody,
@@ -318,7 +318,7 @@ impl CosignerSession<'_> {
     /// A signer and the cosigner sign the cancellation, and the node gets it.
     fn cancel(&self, name: &str, transfer: &str) {
         let (out, back) = self.files(name);
-        psbt(self.strongroom, &["export", transfer, out.to_str().unwrap()]).unwrap();
+        psbt(self.strongroom, &["export", transfer, "--out", out.to_str().unwrap()]).unwrap();
         sign(
             self.strongroom,
             self.custody,

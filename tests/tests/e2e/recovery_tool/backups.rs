@@ -1,4 +1,4 @@
-//! Backs up key shares with `strongroom-signer backup`, and reads the resulting files.
+//! Backs up key shares with `strongroom-signer share backup`, and reads the resulting files.
 
 use std::path::{Path, PathBuf};
 
@@ -50,9 +50,9 @@ impl Backup {
         let confirmation = directory.join("backup.json");
         let officers: Vec<_> = desk.institution.approvers.iter().map(|user| &*user.id).collect();
         let mut command = desk.binaries.signer();
-        command.args(["backup", "--key", key, "--officers", &officers.join(",")]);
+        command.args(["share", "backup", "--key", key, "--officers", &officers.join(",")]);
         command.args(["--threshold", "2", "--allow-shared-officers"]);
-        command.arg("--to-files").arg(&directory).arg("--confirmation").arg(&confirmation);
+        command.arg("--to-files").arg(&directory).arg("--out").arg(&confirmation);
         command.arg("--config").arg(signer.directory.join("signer.toml"));
         if let Some(hsm) = &signer.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);

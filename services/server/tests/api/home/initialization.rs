@@ -59,26 +59,35 @@ pub(crate) struct Template {
     pub(crate) stranger: Address,
 }
 
-/// Runs `strongroom`, and parses what it prints as JSON.
+/// Runs `strongroom --json`, and parses what it prints.
 pub(crate) fn cli(arguments: &[&str]) -> Result<Value> {
+    Ok(serde_json::from_str(&cli_text(&[&["--json"], arguments].concat())?).unwrap())
+}
+
+/// Runs `strongroom`, and returns what it prints.
+pub(crate) fn cli_text(arguments: &[&str]) -> Result<String> {
     let arguments = CliArguments::try_parse_from(["strongroom"].iter().chain(arguments)).unwrap();
     output(|stdout| arguments.run(stdout))
 }
 
 /// Like [`cli`], for `strongroom-server`.
 pub(crate) fn admin(arguments: &[&str]) -> Result<Value> {
+    Ok(serde_json::from_str(&admin_text(&[&["--json"], arguments].concat())?).unwrap())
+}
+
+/// Like [`cli_text`], for `strongroom-server`.
+pub(crate) fn admin_text(arguments: &[&str]) -> Result<String> {
     let arguments = ["strongroom-server"].iter().chain(arguments);
     let arguments = ServerArguments::try_parse_from(arguments).unwrap();
     output(|stdout| arguments.run(stdout))
 }
 
-fn output(command: impl FnOnce(&mut CliOutput<'_>) -> Result<()> + Send) -> Result<Value> {
+fn output(command: impl FnOnce(&mut CliOutput<'_>) -> Result<()> + Send) -> Result<String> {
     let mut out = Vec::new();
     // Some commands create a runtime, and the test already has one, so this needs its own thread.
     let run = || command(&mut CliOutput::to(&mut out));
     std::thread::scope(|scope| scope.spawn(run).join().unwrap())?;
-    let text = String::from_utf8(out).unwrap();
-    Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
+    Ok(String::from_utf8(out).unwrap())
 }
 
 /// Writes a file that only its owner can read.
@@ -117,7 +126,7 @@ impl Template {
         let passphrase = read_secret(Path::new(&path("passphrase"))).unwrap();
         DataDirectory::create(Path::new(&path("data")), &passphrase).unwrap();
         let ada = (path("ada.key"), path("ada.passphrase"));
-        cli(&["key", "new", "--out", &ada.0, "--passphrase-file", &ada.1]).unwrap();
+        cli(&["approval-key", "create", "--out", &ada.0, "--passphrase-file", &ada.1]).unwrap();
         for number in 0..2 {
             fs::write(path(&format!("signer-{number}.json")), enrollment(number)).unwrap();
         }

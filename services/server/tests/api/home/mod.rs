@@ -11,7 +11,8 @@ mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
 pub(crate) use initialization::{
-    Template, USERS, admin, approval_key, cli, key_config, user, write_private,
+    Template, USERS, admin, admin_text, approval_key, cli, cli_text, key_config, user,
+    write_private,
 };
 pub(crate) use server::{ApiResponse, Running, payment};
 pub(crate) use users::TestClock;
@@ -76,9 +77,9 @@ impl ServerHome {
         std::fs::read_to_string(self.path(&format!("{name}.token"))).unwrap().trim().to_owned()
     }
 
-    /// Runs a subcommand of `strongroom-server token`.
+    /// Runs a subcommand of `strongroom-server api-token`.
     pub(crate) fn say_token(&self, command: &str, arguments: &[&str]) -> Result<Value> {
-        admin(&[&["token", command, "--config", &self.server_config()][..], arguments].concat())
+        admin(&[&["api-token", command, "--config", &self.server_config()][..], arguments].concat())
     }
 
     /// Returns the path of the last server's configuration, writing a minimal one if there is none.

@@ -208,11 +208,11 @@ fn an_invitation_works_at_one_service_only() {
 fn the_command_line_makes_an_invitation_and_shows_only_its_hash() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("invitation");
-    let result = cli(&["invite", "--out", out.to_str().unwrap()]).unwrap();
+    let result = cli(&["user", "invite", "--out", out.to_str().unwrap()]).unwrap();
     let text = std::fs::read_to_string(&out).unwrap();
     let invitation = Invitation::read(text.trim()).unwrap();
     assert_eq!(result["invitation_sha256"], invitation.hash(ServiceKind::Custody).to_string());
     assert!(!result.to_string().contains(text.trim()));
     // An existing file isn't overwritten.
-    assert!(cli(&["invite", "--out", out.to_str().unwrap()]).is_err());
+    assert!(cli(&["user", "invite", "--out", out.to_str().unwrap()]).is_err());
 }

@@ -30,7 +30,7 @@ async fn serve(home: &ServerHome) -> (Served, String) {
     );
     let log = File::create(home.path("server.log")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
-    let command = command.args(["serve", "--config"]).arg(config).stderr(log);
+    let command = command.args(["run", "--config"]).arg(config).stderr(log);
     let served = Served(command.spawn().unwrap());
     for _ in 0..600 {
         let server_log = std::fs::read_to_string(home.path("server.log")).unwrap();

@@ -13,7 +13,7 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     let cluster = Cluster::start();
     let log = cluster.database();
     let file = home.path("data/log.db");
-    admin(&["log", "copy", "--from", file.to_str().unwrap(), "--to", &log]).unwrap();
+    admin(&["log", "migrate", "--from", file.to_str().unwrap(), "--to", &log]).unwrap();
     let store = format!("[log_store]\nlocation = {log:?}\n");
     let second = home.twin();
     let clock = TestClock::default();

@@ -99,4 +99,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: There is no backup of the last day.
-          action: Run `strongroom-server backup DIRECTORY` on the active server, and read what it says.
+          action: Run `strongroom-server backup --out DIRECTORY` on the active server, and read what it says.

@@ -18,6 +18,7 @@ const LAYERS: &[&str] = &[
     "tests",
     "sdk",
     "sandbox",
+    "packaging",
     "services",
     "console",
     "api",
@@ -171,7 +172,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "domain/src/network.rs",
         ],
     ),
-    ("an example in a command's help", &["cli/src/account.rs", "replay/src/expected_balance.rs"]),
+    ("an example in an error message", &["replay/src/expected_balance.rs"]),
     (
         "the institution's own Lightning node",
         &[
@@ -492,7 +493,7 @@ fn api_modules_use_only_lower_ones() {
     assert!(wrong.is_empty(), "against the order of API_MODULES: {wrong:#?}");
 }
 
-/// Returns the code without tests and comments. Other mentions of `bitcoin` are the crate of that
+/// Returns the code without tests, comments and the examples in a command's help. Other mentions of `bitcoin` are the crate of that
 /// name, whose curve all networks use, and `litecoin-regtest` is the example in the API's
 /// documentation.
 fn product_code(path: &Path) -> Option<String> {
@@ -509,6 +510,9 @@ fn product_code(path: &Path) -> Option<String> {
     }
     let text = std::fs::read_to_string(path).unwrap();
     let text = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap();
+    let mut parts = text.split("after_help = \"");
+    let before_examples = parts.next().unwrap().to_owned();
+    let text = parts.fold(before_examples, |code, rest| code + rest.split_once(")]").unwrap().1);
     let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
     let code = code.filter(|line| !line.starts_with("use bitcoin::")).collect::<Vec<_>>();
     Some(code.join("\n").replace("bitcoin::secp256k1", "").replace("litecoin-regtest", ""))

@@ -24,6 +24,8 @@ mod cluster;
 #[cfg(test)]
 mod cold;
 #[cfg(test)]
+mod command_line;
+#[cfg(test)]
 mod contract_deposits;
 #[cfg(test)]
 mod crashes;

@@ -1,0 +1,123 @@
+//! Snapshots of the help, and of the errors that users meet first. After an intended change, run
+//! these tests with `INSTA_UPDATE=always`, and review the difference.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "clippy treats helpers of an integration test as product code"
+)]
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    process::Command,
+    thread,
+};
+
+use serde_json::{Value, json};
+
+/// Runs command lines whose arguments are separated by `|`, and returns a transcript of them.
+fn transcript(home: &Path, lines: &[&str]) -> String {
+    let run = |line: &&str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom"));
+        command.args(line.split('|')).env_clear().env("HOME", home).current_dir(home);
+        let output = command.output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let code = output.status.code().unwrap();
+        format!("$ strongroom {}\n{printed}[exit code {code}]\n", line.replace('|', " "))
+    };
+    lines.iter().map(run).collect::<Vec<_>>().join("\n").replace(home.to_str().unwrap(), "~")
+}
+
+/// Returns a home directory whose configuration names `server`.
+fn home(server: &str) -> tempfile::TempDir {
+    let home = tempfile::tempdir().unwrap();
+    let directory = home.path().join(".config");
+    fs::create_dir(&directory).unwrap();
+    fs::write(
+        directory.join("strongroom.toml"),
+        format!("server = {server:?}\ntoken_file = 'token'"),
+    )
+    .unwrap();
+    fs::write(directory.join("token"), "sr1_token").unwrap();
+    fs::set_permissions(directory.join("token"), fs::Permissions::from_mode(0o600)).unwrap();
+    home
+}
+
+#[test]
+fn help() {
+    let lines =
+        ["--help", "transaction|--help", "transaction|create|--help", "freeze|create|--help"];
+    insta::assert_snapshot!(transcript(tempfile::tempdir().unwrap().path(), &lines));
+}
+
+#[test]
+fn errors_before_any_request() {
+    let unconfigured = transcript(tempfile::tempdir().unwrap().path(), &["status"]);
+    let lines = [
+        "status",
+        "frezee",
+        "freeze|create|--reason|Incident",
+        "transaction|create|0.5|--to|desk|--wallet|Hot|--client|Aurora|--external-id|1",
+        "transaction|create|0.5 BTC|--to|desk|--wallet|Hot|--client|Aurora",
+        "approval|approve|c341d03f|--yes",
+    ];
+    insta::assert_snapshot!(
+        unconfigured + "\n" + &transcript(home("http://127.0.0.1:1").path(), &lines)
+    );
+}
+
+/// A compromised server, which puts escape sequences and line breaks into everything.
+fn hostile_response(request: &str) -> (u16, Value) {
+    let wallet = |id: &str, label: &str| {
+        let id = format!("0193a5b0-0000-7000-8000-0000{id}");
+        json!({ "id": id, "label": label, "network": "bitcoin", "tier": "hot\u{1b}[2J", "state": "active\nforged" })
+    };
+    let wallets =
+        [wallet("dc78800d", "Hot"), wallet("c341d03f", "Twin"), wallet("5e9f0a1b", "twin")];
+    match request.split([' ', '?']).take(2).collect::<Vec<_>>().as_slice() {
+        ["GET", "/api/v1/wallets"] => (200, json!({ "data": wallets })),
+        ["GET", path] if path.ends_with("dc78800d") => (200, wallet("dc78800d", "Hot")),
+        ["GET", "/api/v1/assets"] => {
+            (200, json!({ "data": [{ "network": "bitcoin", "symbol": "BTC" }] }))
+        }
+        ["GET", _] => (200, json!({ "data": [] })),
+        ["POST", "/api/v1/freezes"] => {
+            (403, json!({ "code": "forbidden", "detail": "not\u{9b}2J yours" }))
+        }
+        _ => (422, json!({ "code": "policy", "detail": "denied\nerror: forged" })),
+    }
+}
+
+#[test]
+fn errors_and_output_from_a_hostile_server() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let home = home(&format!("http://{}", listener.local_addr().unwrap()));
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            let mut stream = BufReader::new(stream.unwrap());
+            let mut lines = (&mut stream).lines().map(Result::unwrap);
+            let (status, body) = hostile_response(&lines.next().unwrap());
+            let body = body.to_string();
+            let head = format!(
+                "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}",
+                body.len()
+            );
+            write!(stream.get_mut(), "{head}\r\n\r\n{body}").unwrap();
+            // Closing with unread data would reset the connection.
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+    let lines = [
+        "wallet|list",
+        "wallet|show|Cold",
+        "wallet|show|Twin",
+        "transaction|create|0.5 LTC|--to|desk|--wallet|Hot|--client|Aurora|--external-id|1",
+        "transaction|create|0.5 BTC|--to|desk|--wallet|Hot|--client|Aurora|--external-id|1",
+        "freeze|create|--everything|--reason|Incident",
+        "reserves|start",
+    ];
+    insta::assert_snapshot!(transcript(home.path(), &lines));
+}

@@ -140,7 +140,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         browser.await_text("h1", what);
         browser.assert_fits();
     };
-    waits_for("approvers: 0 of");
+    waits_for(": 0 of 2");
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["approved"]);
     waits_for("time lock ends in");

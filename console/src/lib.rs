@@ -64,6 +64,7 @@ mod security;
 pub mod sign_in;
 mod sign_ins;
 pub mod site;
+mod stuck;
 mod suspensions;
 mod users;
 mod wallets;

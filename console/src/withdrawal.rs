@@ -25,6 +25,7 @@ use crate::{
     },
     frame::{Page, PageContext},
     list::endpoint,
+    stuck::{self, RecoveryActions},
     withdrawals::{destination_name, is_in_progress, stopping_freeze, waiting},
 };
 
@@ -39,7 +40,9 @@ struct Withdrawal<'a> {
     entries: Vec<Row>,
     can_stop: bool,
     can_cancel: bool,
-    can_speed_up: bool,
+    actions: RecoveryActions,
+    dialogs: Markup,
+    attempts: Markup,
 }
 
 /// A step of a withdrawal's timeline, for `steps.html`.
@@ -167,6 +170,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let waiting = capitalized(&waiting(&context, &row)?);
     let is_early =
         ["pending_screening", "pending_approval", "approved"].contains(&row.text("state"));
+    let actions = RecoveryActions::new(&context, &row);
     let page = Withdrawal {
         context: &context,
         row: &row,
@@ -174,9 +178,9 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         waiting,
         entries: item.rows("entries"),
         can_stop: row.text("state") == "approved" && context.is_officer(),
-        can_speed_up: row.text("state") == "broadcast"
-            && ["", row.text("transaction")].contains(&row.text("batch"))
-            && context.may("speed_up_transfer"),
+        dialogs: stuck::dialogs(&context, &row, &actions)?,
+        attempts: stuck::attempts(&context, &row, item.rows("attempts"))?,
+        actions,
         can_cancel: is_early && row.text("initiator") == context.me(),
     };
     context.page("Withdrawal", &page)

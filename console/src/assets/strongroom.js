@@ -435,6 +435,23 @@ function freezing() {
   });
 }
 
+/// Sets up the other dialogs: a button with `data-dialog="id"` opens one, and so does a link to `#id`.
+function dialogs() {
+  for (const dialog of $$("main dialog")) {
+    const open = () => {
+      dialog.showModal();
+      say("");
+    };
+    for (const button of $$(`[data-dialog="${dialog.id}"]`)) button.addEventListener("click", open);
+    dialog.querySelector("[data-close]").addEventListener("click", () => dialog.close());
+    if (location.hash === `#${dialog.id}`) {
+      // Otherwise the page wouldn't reload after the form is sent, because only its fragment changes.
+      history.replaceState(null, "", location.pathname + location.search);
+      open();
+    }
+  }
+}
+
 /// Creates a list item styled as a state.
 const line = (tone, words) => Object.assign(document.createElement("li"), { className: `state ${tone}`, textContent: words });
 
@@ -591,7 +608,7 @@ function left() {
   }
 }
 
-for (const start of [signIn, enroll, approval, bulkApproval, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
+for (const start of [signIn, enroll, approval, bulkApproval, passkey, inviting, credentials, sending, freezing, dialogs, scanning, wall, newer, verifying]) start();
 if ($("time[data-left]")) setInterval(left, 1000);
 // A phone has no room for all tabs, so this scrolls to the current one.
 const currentTab = $(".places [aria-current]");

@@ -43,8 +43,20 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     assert_eq!(browser.look("return window.copied"), payment.destination.as_str());
     println!("clicks: find-a-withdrawal-and-copy-its-address {}", browser.take_clicks());
 
-    // An invalid amount removes the button.
+    // Only a withdrawal that has ended can be repeated.
+    assert!(!browser.await_text("main", "New withdrawal").contains("Repeat"));
+    browser.click_on("Cancel this withdrawal");
+    browser.await_text("#result.good", "Canceled");
+    browser.goto(&browser.url());
     browser.click_on("Repeat");
+    browser.fill("Amount", "0.02");
+    browser.click_on("Request 0.02 ETH");
+    browser.await_text("h1", "is awaiting approval");
+
+    // An invalid amount removes the button.
+    browser.click_on("New withdrawal");
+    browser.fill("Client", "kalmar");
+    browser.choose("To", &payment.destination);
     browser.fill("Amount", "0.01");
     browser.await_text("main", "Request 0.01 ETH");
     browser.fill("Amount", "1,5");

@@ -404,8 +404,11 @@ pub async fn finish_pages(
     next: Next,
 ) -> Response {
     let uri = request.uri().clone();
+    let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
+    let is_from_browser = accept.is_some_and(|accept| accept.starts_with("text/html"));
     let response = next.run(request).await;
-    if is_page(uri.path()) {
+    let is_lost = response.status() == StatusCode::NOT_FOUND && !uri.path().starts_with("/api/");
+    if is_page(uri.path()) || is_from_browser && is_lost {
         finish_response(response, &uri, Some(&address)).await
     } else {
         response
@@ -459,6 +462,10 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     });
     if status == StatusCode::FORBIDDEN {
         "No access".clone_into(&mut problem.title);
+    }
+    if status == StatusCode::NOT_FOUND && problem.detail.starts_with("there is no route") {
+        "Page not found".clone_into(&mut problem.title);
+        "No page has this address. Use the menu or the search.".clone_into(&mut problem.detail);
     }
     // The cause can quote the custody server, which must not be able to instruct approvers.
     if fields.get("code").is_some_and(|code| code == "mirror_stale" || code == "mirror_halted") {

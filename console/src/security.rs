@@ -154,6 +154,19 @@ fn is_about_transfer(alert: &views::Alert) -> bool {
     alert.job == Transfers::NAME && Uuid::parse_str(&alert.subject).is_ok()
 }
 
+/// Returns whether the alert's transfer has an attempt that the user can speed up or cancel.
+fn is_stuck(context: &PageContext, alert: &views::Alert) -> bool {
+    let Ok(id) = alert.subject.parse() else { return false };
+    context.may("speed_up_transfer")
+        && context.state(|state| {
+            state.transfers.get(&id).is_some_and(|transfer| transfer.attempts().is_some())
+        })
+}
+
+fn can_quarantine(context: &PageContext, signer: &Row) -> bool {
+    context.may("quarantine_signer") && signer.get("quarantined_by").is_null()
+}
+
 /// Replaces each ID with its signer's label, or shortens it. Nothing is dropped, because two alerts
 /// about one signer may differ only in a key's ID.
 fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<String>) -> String {

@@ -20,6 +20,7 @@ mod officers;
 mod policy;
 mod review;
 mod security;
+mod stuck;
 mod users;
 mod withdrawals;
 

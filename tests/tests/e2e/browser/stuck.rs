@@ -1,0 +1,83 @@
+//! An operator speeds up a withdrawal that the chain doesn't confirm, raises its max fee, and cancels
+//! it on chain. A security officer quarantines a signer.
+
+use serde_json::json;
+use strongroom_sandbox::{
+    browser::{Browser, Window},
+    deployment::{Deployment, Networks},
+    journey::{CONFIRMED_DEPTH, text},
+};
+
+use super::NETWORK;
+
+#[test]
+fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
+    let mut request = desk.request(&payment.with_max_fee(payment.max_fee / 2));
+    request["priority"] = json!("low");
+    let transfer = desk.start_transfer(&request);
+    desk.wait_for(&transfer, &["broadcast"]);
+    let secret = desk.invite(&desk.institution.initiator.id);
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &secret, "ian");
+    let page = strongroom.server.page(&format!("/withdrawals/{transfer}"));
+    let approve_pending_request = || {
+        browser.await_text("main", "awaits its approvers");
+        let transaction = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
+        desk.approve(&text(&transaction, "recovery_approval_id"));
+    };
+
+    browser.goto(&page);
+    assert!(!browser.await_text("main", "Don’t request this withdrawal again").contains("Repeat"));
+    browser.click_on("Speed up…");
+    browser.assert_accessible();
+    browser.click_on("Confirm");
+    desk.await_attempt(&transfer, 2, "broadcast_at");
+
+    // An alert links to the dialog like this.
+    browser.goto(&strongroom.server.page("/security"));
+    browser.goto(&format!("{page}#speed-up"));
+    browser.click_on("Twice the max fee");
+    browser.click_on("Confirm");
+    approve_pending_request();
+    desk.await_attempt(&transfer, 3, "broadcast_at");
+
+    browser.goto(&page);
+    browser.await_text("main", "Can still confirm");
+    browser.resize(Window::PHONE);
+    browser.assert_fits();
+    browser.click_on("Cancel on chain…");
+    browser.assert_accessible();
+    browser.click_on("Request approval");
+    approve_pending_request();
+    assert_eq!(desk.await_attempt(&transfer, 4, "broadcast_at")["purpose"], "cancellation");
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    browser.close(&[]);
+    strongroom.audit_and_stop();
+}
+
+#[test]
+fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let secret = desk.invite(&desk.institution.officer.id);
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &secret, "olga");
+
+    browser.goto(&strongroom.server.page("/no-such-page"));
+    browser.await_text("h1", "Page not found");
+    browser.click_on("Security");
+    browser.click_on("Quarantine signer-2");
+    browser.fill("Why you distrust it", "Its host was breached");
+    browser.assert_accessible();
+    browser.click_on("Quarantine this signer");
+    browser.await_text("main", "Quarantined");
+    let signers = desk.initiator().get("/signers?q=signer-2").ok();
+    assert_eq!(signers["data"][0]["quarantined_reason"], "Its host was breached");
+    browser.close(&["404"]);
+    strongroom.audit_and_stop();
+}

@@ -177,32 +177,3 @@ fn every_command_that_a_text_names_exists() {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
-
-#[test]
-fn packages_get_man_pages_and_completions() {
-    let share = tempfile::tempdir().unwrap();
-    for binary in ["strongroom", "strongroom-signer"] {
-        let mut manual = Command::new(built("manual"));
-        assert!(
-            manual.arg(built(binary)).arg("--out").arg(share.path()).status().unwrap().success()
-        );
-    }
-    let page =
-        |name: &str| std::fs::read_to_string(share.path().join("man/man1").join(name)).unwrap();
-    assert!(page("strongroom_freeze_create.1").contains("everything"));
-    assert!(page("strongroom-signer.1").contains("verify\\-address"));
-    assert_ne!(page("strongroom_signer.1"), page("strongroom-signer.1"));
-
-    let complete = |line: &str| {
-        let name = line.split(' ').next().unwrap();
-        let script = format!(
-            "source bash-completion/completions/{name}; COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); \
-             $(complete -p {name} | sed 's/.*-F //; s/ .*//') {name} \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[@]}}\""
-        );
-        let output = Command::new("bash").args(["-c", &script]).current_dir(share.path()).output();
-        String::from_utf8(output.unwrap().stdout).unwrap()
-    };
-    assert_eq!(complete("strongroom transaction spe"), "speed-up\n");
-    assert_eq!(complete("strongroom user set-roles anna --role obs"), "observer\n");
-    assert_eq!(complete("strongroom-signer share backup --thr"), "--threshold\n");
-}

@@ -545,21 +545,31 @@ fn a_balance_deposit_without_attestations_is_renewed() {
         policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
         bus.initialize_with(simulated_signers(), policy).await;
         bus.funded_wallet(ETHEREUM, &[]).await;
-        let node = node_with_balance(&log, || 700).await;
+        let reads = Arc::new(AtomicU64::new(0));
+        let counted = Arc::clone(&reads);
+        let balance = move || {
+            counted.fetch_add(1, Ordering::Relaxed);
+            700
+        };
+        let node = node_with_balance(&log, balance).await;
         let (worker, _) = compare_on(ETHEREUM, INITIATOR, &log, &bus, &node);
         for (event, renewals) in [("deposit.seen", 0), ("deposit.seen_again", 1)] {
             // The node responds in real time, which can be any number of simulated seconds.
             let started = std::time::Instant::now();
-            while !log.types_after(Position::START).await.contains(&event) {
-                assert!(
-                    started.elapsed() < Duration::from_mins(2),
-                    "{:?}",
-                    worker.handle().all_waiting()
-                );
+            let step = async || {
+                let waiting = worker.handle().all_waiting();
+                assert!(started.elapsed() < Duration::from_mins(2), "{event}: {waiting:?}");
                 super::advance(super::STEP).await;
+            };
+            while !log.types_after(Position::START).await.contains(&event) {
+                step().await;
             }
-            let later = clock().plus_seconds(60);
-            super::until(&"some comparisons", &worker.handle(), || clock() > later).await;
+            // A deposit's age counts from the first comparison that starts after it was recorded,
+            // so the clock must not jump before then.
+            let after_some_comparisons = reads.load(Ordering::Relaxed) + 10;
+            while reads.load(Ordering::Relaxed) < after_some_comparisons {
+                step().await;
+            }
             log.assert_counts(&[("deposit.seen", 1), ("deposit.seen_again", renewals)]).await;
             super::advance(Duration::from_hours(6)).await;
         }

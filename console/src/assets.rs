@@ -12,7 +12,8 @@ use sha2::{Digest as _, Sha256};
 
 /// The name, media type and content of each file.
 const FILES: &[(&str, &str, &[u8])] = &[
-    ("strongroom.css", "text/css; charset=utf-8", include_bytes!("assets/strongroom.css")),
+    ("strongroom.css", STYLE, include_bytes!("assets/strongroom.css")),
+    ("components.css", STYLE, include_bytes!("assets/components.css")),
     ("strongroom.js", SCRIPT, include_bytes!("assets/strongroom.js")),
     ("server.js", SCRIPT, include_bytes!("assets/server.js")),
     ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
@@ -33,6 +34,7 @@ fn reserves_script() -> &'static str {
     script.map_or("", |(script, _)| script)
 }
 
+const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const FONT: &str = "font/woff2";
 

@@ -114,8 +114,17 @@ impl Planner for Ethereum {
         let max_priority_fee = tx_params.priority_fee;
         let bump = |limit| {
             let market = Gas { limit, max_fee_per_gas, max_priority_fee };
-            Gas::within_max_fee(market, Some(highest), max_fee)
-                .map_err(|error| PlanError::AboveMaxFee(build_reason(chain, error)))
+            Gas::within_max_fee(market, Some(highest), max_fee).map_err(|error| {
+                let BuildError::AboveMaxFee { fee: least, .. } = error else {
+                    return PlanError::AboveMaxFee(build_reason(chain, error));
+                };
+                // Operators raise the max fee to this amount, so it must be enough to confirm, and
+                // not only to replace.
+                let price = tx_params.next_base_fee.saturating_add(max_priority_fee);
+                let gas = least.max(Amount::new(price.saturating_mul(limit.into())));
+                let fee = gas.saturating_add(Amount::new(tx_params.other_costs_reserve()));
+                PlanError::above_max_fee(chain.network, fee, stuck.max_fee)
+            })
         };
         let plain_gas_limit = gas_limit(tx_params.gas);
         if stuck.cancels()? {

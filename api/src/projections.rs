@@ -3,10 +3,10 @@
 
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, BOOK_TRANSFERS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES,
-    DEPOSITS, DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDS, KEYS, LISTS,
-    NAME_REQUESTS, OFFLINE_SESSIONS, ObjectType, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES,
-    PROPOSALS, Projection, REFUSALS, RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS,
-    WALLETS,
+    DEPOSITS, DESTINATIONS, DISCREPANCIES, ENTRIES, ERASURES, FREEZES, GOVERNANCE, HOLDS, KEYS,
+    LISTS, NAME_REQUESTS, OFFLINE_SESSIONS, ObjectType, PARTIAL_SIGNATURES, POLICIES, POSTINGS,
+    PRICES, PROPOSALS, Projection, REFUSALS, RESERVE_REMARKS, RESERVES, SCREENINGS,
+    SECURITY_EVENTS, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
@@ -170,6 +170,8 @@ pub static ENDPOINTS: &[Endpoint] = &[
     // Who unlocked a signer is information about its keys.
     Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read_keys"),
     Endpoint::list(&FREEZES, "/api/v1/freezes", "read_freezes"),
+    Endpoint::list(&SECURITY_EVENTS, "/api/v1/security-events", "read_security_events"),
+    Endpoint::list(&ENTRIES, "/api/v1/audit-log", "read_receipt"),
     Endpoint::list(&PRICES, "/api/v1/prices", "read_prices"),
     Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read_screenings"),
     Endpoint::list(&LISTS, "/api/v1/lists", "read_screenings"),

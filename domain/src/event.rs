@@ -71,6 +71,9 @@ macro_rules! all_events {
         }
 
         impl Event {
+            /// The type strings of all events, by aggregate.
+            pub const KINDS: &'static [&'static [&'static str]] = &[$(<$event>::KINDS),*];
+
             /// Returns the event's type string as stored in the log, such as `deposit.seen`.
             pub const fn kind(&self) -> &'static str {
                 match self { $(Self::$variant(event) => event.kind(),)* }

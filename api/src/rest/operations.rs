@@ -128,7 +128,7 @@ static OTHERS: &[Other] = &[
         ANY_SESSION.under_load(LoadShedding::BeforeOthers),
         &[("POST", "/api/v1/session/step-up"), ("POST", "/api/v1/session/step-up/finish")],
     ),
-    ("read_sessions", SESSION, &[("GET", "/api/v1/sessions")]),
+    ("read_sessions", SESSION, &[("GET", "/api/v1/sessions"), ("GET", "/sessions")]),
     (
         "end_sessions",
         SESSION,
@@ -193,13 +193,14 @@ static OTHERS: &[Other] = &[
     ("read_queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
     ("read_refusals", READER, &[]),
     ("read_freezes", READER, &[]),
+    ("read_security_events", READER, &[]),
     (
         "read_screenings",
         READER,
         &[("GET", "/compliance/screenings"), ("GET", "/compliance/client-statuses/new")],
     ),
     ("read_prices", READER, &[]),
-    ("read_discrepancies", READER, &[]),
+    ("read_discrepancies", READER, &[("GET", "/reconciliation")]),
     ("read_reserves", READER, &[("GET", "/compliance/reserves")]),
     ("read_name_requests", READER, &[]),
     (

@@ -1,6 +1,6 @@
 //! The log's entries, event by event.
 
-use crate::{Column, Projection};
+use crate::{Column, Lookup, Projection};
 use serde_json::json;
 use strongroom_domain::Command;
 
@@ -14,7 +14,7 @@ pub static ENTRIES: Projection = Projection {
     owner: None,
     columns: &[
         Column::integer("number", "The event's place in the entry, starting at 1."),
-        Column::time("time", "When the server wrote the entry."),
+        Column::time("time", "When the server wrote the entry.").found_by(Lookup::Days),
         Column::text("command", "request_transfer", "The command that was given."),
         Column::text(
             "stream",
@@ -22,12 +22,13 @@ pub static ENTRIES: Projection = Projection {
             "To whose history the event belongs: a transfer's, a key's and so on.",
         )
         .filterable(),
-        Column::text("kind", "transfer.requested", "What happened."),
+        Column::text("kind", "transfer.requested", "What happened.").filterable(),
         Column::text(
             "actor",
             "user:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
             "Who gave the command: a user, or a background job of the server.",
-        ),
+        )
+        .filterable(),
         Column::hash("leaf", "The entry's hash in the log's Merkle tree (SHA-256)."),
     ],
     apply: |rows, logged| {

@@ -27,6 +27,7 @@ mod proposals;
 mod repeated_orders;
 mod reserves;
 mod screenings;
+mod security_events;
 mod signers;
 mod transfers;
 mod wallets;
@@ -57,6 +58,7 @@ pub use proposals::{PROPOSALS, VOTES};
 pub use repeated_orders::REPEATED_ORDERS;
 pub use reserves::{RESERVE_REMARKS, RESERVES};
 pub use screenings::SCREENINGS;
+pub use security_events::SECURITY_EVENTS;
 pub use signers::SIGNERS;
 pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
 pub use wallets::{ADDRESSES, HOLDINGS, WALLETS};
@@ -67,7 +69,7 @@ use crate::Projection;
 ///
 /// Increment it whenever you add a projection or change its stored columns or `apply` function, so
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
-pub const FORMAT: i32 = 34;
+pub const FORMAT: i32 = 35;
 
 /// Every projection, in the order in which events are applied. The server,
 /// `strongroom-replay rebuild` and `strongroom-replay compare` all use this list.
@@ -115,6 +117,8 @@ pub static PROJECTIONS: &[&Projection] = &[
     &DISCREPANCIES,
     &RESERVES,
     &RESERVE_REMARKS,
+    // Must follow `PROPOSALS` and `FREEZES`, from which it reads who proposed what.
+    &SECURITY_EVENTS,
     &EVENTS,
 ];
 

@@ -1,0 +1,260 @@
+//! The few events in the log that a security officer reviews, classified for the security monitor.
+
+use crate::{ApplyError, Column, FREEZES, LoggedEvent, Lookup, PROPOSALS, Projection, Rows};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Event, Stream,
+    freeze::{FreezeEvent, Set},
+    governance::{GovernanceEvent, SignerChange, UserChange},
+    key::KeyEvent,
+    reconciliation::ReconciliationEvent,
+    screening::{
+        Party, ScreeningAuthor, ScreeningCheck, ScreeningEvent, ScreeningResult, ScreeningSubject,
+        ScreeningVerdict,
+    },
+    signer::SignerEvent,
+    transfer::TransferEvent,
+};
+
+/// Changes to access rights, the policy and keys, and everything that stopped a transfer.
+pub static SECURITY_EVENTS: Projection = Projection {
+    name: "security_events",
+    row: "security_event",
+    description: "Security events in the log: changes to access rights, the policy and keys, and everything \
+                  that stopped a transfer. Sign-ins aren't in the log: see the authentication events.",
+    key: &["position", "number"],
+    owner: None,
+    columns: &[
+        Column::integer("number", "The event's place in its log entry, starting at 1."),
+        Column::time("time", "When it happened.").found_by(Lookup::Days),
+        Column::text("kind", "change_rights", "What happened.").filterable(),
+        Column::one_of(
+            "category",
+            &["access", "policy", "keys", "sanctions", "reconciliation", "freezes"],
+            "What the event is about.",
+        )
+        .filterable(),
+        Column::one_of("severity", &["high", "medium", "info"], "How urgently to review it.")
+            .filterable(),
+        Column::text(
+            "actor",
+            "user:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "Who caused it. For a change that a quorum approved, this is the user who proposed it.",
+        ),
+        Column::text(
+            "stream",
+            "transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "The transfer, deposit, key or signer that it concerns, or the event's own stream.",
+        ),
+        Column::id("user", "The user or service account that it concerns.").optional(),
+        Column::id("proposal", "The proposal that a quorum approved.").optional(),
+        Column::ids("approvers", "The users who approved that proposal.").computed(
+            "SELECT json_group_array(approver ORDER BY row) FROM votes
+             WHERE votes.proposal = security_events.proposal AND vote = 'approve'",
+        ),
+        Column::reason("reason", "Why the server or a signer acted.").optional(),
+        Column::text("note", "The host was stolen.", "The reason that a user gave.").optional(),
+        Column::json("details", r#"{"roles":["viewer"]}"#, "Further values, by kind of event.")
+            .optional(),
+    ],
+    apply,
+};
+
+/// An event's kind, category and severity, and its other cells.
+type Classified = (&'static str, &'static str, &'static str, Value);
+
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((kind, category, severity, cells)) = classify(rows, logged.event)? else {
+        return Ok(());
+    };
+    let mut actor = logged.actor.to_owned();
+    if let Some(proposal) = cells.get("proposal").and_then(Value::as_str)
+        && let Some(proposal) = rows.for_projection(&PROPOSALS).find(&[&proposal])?
+    {
+        actor = format!("user:{}", proposal.text("initiator"));
+    }
+    let mut row = json!({
+        "number": logged.number, "time": logged.time, "kind": kind, "category": category,
+        "severity": severity, "actor": actor, "stream": logged.stream.to_string(),
+    });
+    if let (Some(row), Value::Object(cells)) = (row.as_object_mut(), cells) {
+        row.extend(cells);
+    }
+    rows.insert(row)
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "most events are routine")]
+fn classify(rows: &Rows<'_>, event: &Event) -> Result<Option<Classified>, ApplyError> {
+    Ok(match event {
+        Event::Governance(event) => governance(event),
+        Event::Key(event) => key(event),
+        Event::Signer(event) => signer(event),
+        Event::Transfer(event) => transfer(event),
+        Event::Screening(ScreeningEvent::ScreeningResult(result)) => screening(result),
+        Event::Freeze(event) => Some(freeze(rows, event)?),
+        Event::Reconciliation(ReconciliationEvent::DiscrepancyFound(found)) => {
+            let details = json!({ "discrepancy": found.discrepancy, "kind": found.kind });
+            Some(("discrepancy_found", "reconciliation", "high", json!({ "details": details })))
+        }
+        Event::Reconciliation(ReconciliationEvent::DiscrepancyResolved(resolved)) => {
+            let details = json!({ "discrepancy": resolved.discrepancy });
+            let cells = json!({ "note": resolved.reason, "details": details });
+            Some(("discrepancy_resolved", "reconciliation", "medium", cells))
+        }
+        _ => None,
+    })
+}
+
+fn governance(event: &GovernanceEvent) -> Option<Classified> {
+    Some(match event {
+        GovernanceEvent::Initialized(_) => return None,
+        GovernanceEvent::UsersChanged(changed) => {
+            let user = changed.change.user();
+            let details = rights(&changed.change);
+            // The other changes concern the quorums, witnesses and keys that protect everything else.
+            let severity = if user.is_some() { "medium" } else { "high" };
+            let cells = json!({ "user": user, "proposal": changed.proposal, "details": details });
+            (changed.change.name(), "access", severity, cells)
+        }
+        GovernanceEvent::UserSuspended(suspended) => {
+            let cells = json!({ "user": suspended.user, "note": suspended.reason });
+            ("user_suspended", "access", "high", cells)
+        }
+        GovernanceEvent::UserReinstated(reinstated) => {
+            let cells = json!({ "user": reinstated.user, "proposal": reinstated.proposal });
+            ("user_reinstated", "access", "medium", cells)
+        }
+        GovernanceEvent::PolicyChanged(changed) => {
+            let details = json!({ "version": changed.policy.version });
+            let cells = json!({ "proposal": changed.proposal, "details": details });
+            ("policy_changed", "policy", "medium", cells)
+        }
+        GovernanceEvent::PolicyTightened(tightened) => {
+            let details = json!({ "version": tightened.policy.version });
+            ("policy_tightened", "policy", "medium", json!({ "details": details }))
+        }
+        GovernanceEvent::SignersChanged(changed) => {
+            let (kind, signer) = match &changed.change {
+                SignerChange::Enroll(signer) => ("signer_enrolled", signer.id),
+                SignerChange::Retire { signer } => ("signer_retired", *signer),
+            };
+            let stream = Stream::Signer(signer).to_string();
+            (kind, "keys", "medium", json!({ "proposal": changed.proposal, "stream": stream }))
+        }
+        GovernanceEvent::LogRolledBack(_) => ("log_rolled_back", "access", "high", json!({})),
+    })
+}
+
+/// Returns the rights that a change grants, or null if it grants none.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other changes name no roles")]
+fn rights(change: &UserChange) -> Value {
+    match change {
+        UserChange::Enroll(user) => json!({ "roles": user.roles, "groups": user.groups }),
+        UserChange::ChangeRights { roles, groups, .. } => {
+            json!({ "roles": roles, "groups": groups })
+        }
+        UserChange::EnrollServiceAccount(account) => json!({ "roles": account.roles }),
+        _ => Value::Null,
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a ceremony's steps")]
+fn key(event: &KeyEvent) -> Option<Classified> {
+    let (kind, severity, cells) = match event {
+        KeyEvent::Activated(_) => ("key_generated", "info", json!({})),
+        KeyEvent::EpochAdvanced(_) => ("key_shares_changed", "medium", json!({})),
+        KeyEvent::Retired(_) => ("key_retired", "info", json!({})),
+        KeyEvent::Quarantined(event) => {
+            ("key_quarantined", "high", json!({ "reason": event.reason }))
+        }
+        KeyEvent::Halted(event) => ("key_quarantined", "high", json!({ "note": event.reason })),
+        KeyEvent::Released(event) => {
+            ("key_released", "medium", json!({ "proposal": event.proposal }))
+        }
+        _ => return None,
+    };
+    Some((kind, "keys", severity, cells))
+}
+
+fn signer(event: &SignerEvent) -> Option<Classified> {
+    let (kind, severity, cells) = match event {
+        SignerEvent::Enrolled(_) => return None,
+        SignerEvent::Reached(_) => ("signer_connected", "info", json!({})),
+        SignerEvent::Lost(lost) => {
+            ("signer_unreachable", "medium", json!({ "reason": lost.reason }))
+        }
+        SignerEvent::Quarantined(event) => {
+            ("signer_quarantined", "high", json!({ "note": event.reason }))
+        }
+        SignerEvent::Released(event) => {
+            ("signer_released", "medium", json!({ "proposal": event.proposal }))
+        }
+        SignerEvent::OfflineSessionCompleted(session) => {
+            ("offline_session", "info", json!({ "details": { "seal": session.seal } }))
+        }
+    };
+    Some((kind, "keys", severity, cells))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a transfer's progress")]
+fn transfer(event: &TransferEvent) -> Option<Classified> {
+    let blocked = |reason| ("withdrawal_blocked", "policy", "info", json!({ "reason": reason }));
+    Some(match event {
+        TransferEvent::Blocked(event) => blocked(&event.reason),
+        TransferEvent::Refused(event) => blocked(&event.reason),
+        TransferEvent::AttemptRefused(refused) => {
+            let actor = format!("signer:{}", refused.signer);
+            ("signer_refused", "keys", "high", json!({ "reason": refused.reason, "actor": actor }))
+        }
+        TransferEvent::Stopped(stopped) => {
+            ("withdrawal_stopped", "freezes", "medium", json!({ "note": stopped.reason }))
+        }
+        _ => return None,
+    })
+}
+
+/// The log has only the verdict. What matched, and on which list, stays on the compliance server.
+fn screening(result: &ScreeningResult) -> Option<Classified> {
+    let proposal = match &result.author {
+        ScreeningAuthor::Server { .. } => None,
+        ScreeningAuthor::Officers { proposal } => Some(proposal),
+    };
+    let is_sanctions = result.check == ScreeningCheck::Lists;
+    let (kind, severity) = match result.verdict {
+        ScreeningVerdict::Refuse | ScreeningVerdict::Waiting(Party::Human)
+            if is_sanctions && proposal.is_none() =>
+        {
+            ("sanctions_match", "high")
+        }
+        ScreeningVerdict::Clear if is_sanctions && proposal.is_some() => {
+            ("sanctions_match_released", "high")
+        }
+        ScreeningVerdict::Refuse => ("screening_refused", "medium"),
+        ScreeningVerdict::Clear | ScreeningVerdict::Waiting(_) => return None,
+    };
+    let stream = match &result.about {
+        ScreeningSubject::Transfer(id) => Stream::Transfer(*id),
+        ScreeningSubject::Deposit(id) => Stream::Deposit(*id),
+        ScreeningSubject::Address { .. } => Stream::Clients,
+    };
+    let cells = json!({ "proposal": proposal, "stream": stream.to_string() });
+    Some((kind, "sanctions", severity, cells))
+}
+
+fn freeze(rows: &Rows<'_>, event: &FreezeEvent) -> Result<Classified, ApplyError> {
+    let set = |kind, set: &Set| {
+        let details = json!({ "scope": set.scope, "covers": set.scope.to_string() });
+        let actor = format!("user:{}", set.user);
+        (kind, "freezes", "high", json!({ "note": set.reason, "details": details, "actor": actor }))
+    };
+    Ok(match event {
+        FreezeEvent::Set(event) => set("freeze_set", event),
+        FreezeEvent::HaltRecorded(recorded) => set("emergency_halt", &recorded.to_freeze()),
+        FreezeEvent::Lifted(lifted) => {
+            let freeze = rows.for_projection(&FREEZES).get(&[&lifted.freeze])?;
+            let details = json!({ "scope": freeze.get("scope"), "covers": freeze.get("covers") });
+            let cells = json!({ "proposal": lifted.proposal, "details": details });
+            ("freeze_lifted", "freezes", "medium", cells)
+        }
+    })
+}

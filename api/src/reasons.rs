@@ -135,6 +135,23 @@ define_reasons! {
     mail_undeliverable() =
         "no e-mail is being delivered",
         next "Restore the mail server, or correct [mail] in strongroom.toml";
+    token_used_outside_allowlist(token: &str, owner: UserId) =
+        "the API token {token} of user {owner} was used from outside its IP allowlist, so it may \
+         have leaked",
+        next "Revoke the token, or acknowledge this alert if its owner explains the requests";
+    service_account_used_outside_allowlist(service_account: UserId) =
+        "the key of service account {service_account} was used from outside its IP allowlist, so \
+         it may have leaked",
+        next "Suspend the service account, or acknowledge this alert if its operator explains the \
+              requests";
+    sign_ins_failed(count: u64, user: UserId) =
+        "{count} attempts to sign in as user {user} failed",
+        next "Ask the user whether they tried. If an attacker has succeeded since, suspend the \
+              user. Otherwise acknowledge this alert";
+    authentications_failed(count: u64) =
+        "{count} credentials were rejected",
+        next "Review where the requests came from, block or fix their source, and acknowledge this \
+              alert";
     passkey_possibly_cloned(user: UserId) =
         "a passkey of user {user} may have been cloned, because its signature counter went \
          backward",

@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use strongroom_projections::EVENT_TYPES;
+pub use strongroom_webhooks::Delivery;
 use strongroom_webhooks::{
     ALERT_UPDATED, AllowedOrigin, Endpoint, EndpointError, REMINDER_DUE, WebhookConfig,
 };
@@ -25,6 +26,6 @@ impl WebhookSettings {
 }
 
 /// Returns the event types to which endpoints that are created through the API can subscribe.
-pub(crate) fn api_event_types() -> Vec<&'static str> {
+pub fn api_event_types() -> Vec<&'static str> {
     [EVENT_TYPES, &[ALERT_UPDATED]].concat()
 }

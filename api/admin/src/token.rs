@@ -15,9 +15,10 @@ use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
     ErrorCode, IdOrLabel, Refusal, Timestamp, UserId,
     governance::{Governance, Role},
+    policy::Label,
 };
 use strongroom_service::{clock, state::ServerState};
-use strongroom_terminal::{CliOutput, Table, parse_role, wait_for};
+use strongroom_terminal::{CliOutput, Table, parse_label, parse_role, wait_for};
 
 use crate::{LogDirectory, OutputFile, reasons};
 
@@ -79,6 +80,9 @@ pub struct TokenCreate<H: TokenHost> {
     /// service account.
     #[arg(long)]
     user: Option<IdOrLabel>,
+    /// What the token is for, as the console and alerts show it.
+    #[arg(long, value_parser = parse_label)]
+    name: Option<Label>,
     /// The roles that the token grants. The user must have all of them.
     #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role())]
     roles: Vec<Role>,
@@ -133,7 +137,7 @@ pub fn user_name(names: &UserNames, user: UserId) -> String {
 }
 
 fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
-    let mut table = Table::new(&["ID", "OWNER", "ROLES", "CLIENTS", "STATE"]);
+    let mut table = Table::new(&["ID", "NAME", "OWNER", "ROLES", "CLIENTS", "STATE"]);
     for ListedToken { token, record } in tokens {
         let Grant { user, roles, bounds } = &record.grant;
         let state = match (record.revoked_at, bounds.expires_at) {
@@ -145,7 +149,8 @@ fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
         let roles: Vec<_> = roles.iter().map(|role| role.name()).collect();
         let clients =
             bounds.clients.as_ref().map_or_else(|| "all".to_owned(), |ids| ids.len().to_string());
-        table.row([token.clone(), user_name(names, *user), roles.join(", "), clients, state]);
+        let name = record.name.as_ref().map(ToString::to_string).unwrap_or_default();
+        table.row([token.clone(), name, user_name(names, *user), roles.join(", "), clients, state]);
     }
     table
 }
@@ -160,7 +165,12 @@ impl<H: TokenHost> TokenCreate<H> {
             let names = names::read(&state).await?;
             let grant = self.grant(H::default_owner(&config), directory.as_ref(), &names)?;
             let user = grant.user;
-            Ok((hand_out(&ApiTokens(state), grant, |line| out.write(line)).await?, user, names))
+            Ok((
+                hand_out(&ApiTokens(state), grant, self.name.clone(), |line| out.write(line))
+                    .await?,
+                user,
+                names,
+            ))
         })?;
         let result = json!({ "token": id.as_str(), "user": user, "file": self.out });
         let (owner, file) = (user_name(&names, user), self.out.display());
@@ -216,9 +226,10 @@ fn check_roles(governance: &Governance, user: UserId, roles: &BTreeSet<Role>) ->
 async fn hand_out(
     tokens: &ApiTokens,
     grant: Grant,
+    name: Option<Label>,
     write: impl FnOnce(&[u8]) -> Result<()>,
 ) -> Result<ApiTokenId> {
-    let (text, id) = tokens.issue(grant, clock::now()).await?;
+    let (text, id) = tokens.issue(grant, name, clock::now()).await?;
     let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
     if let Err(error) = write(line.as_bytes()) {
         // The token was never delivered, so it must not stay valid.
@@ -251,7 +262,9 @@ mod tests {
         let roles = BTreeSet::from([Role::Auditor]);
         let grant =
             Grant { user: UserId(uuid::Uuid::nil()), roles, bounds: ApiTokenScope::default() };
-        assert!(hand_out(&tokens, grant, |_| Err(anyhow!("the disk is full"))).await.is_err());
+        assert!(
+            hand_out(&tokens, grant, None, |_| Err(anyhow!("the disk is full"))).await.is_err()
+        );
         let listed = tokens.list().await.unwrap();
         assert_eq!(listed.len(), 1);
         assert!(listed[0].record.revoked_at.is_some());

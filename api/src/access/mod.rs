@@ -5,6 +5,7 @@
 //! account, and a *network* is a range of IP addresses.
 
 mod credentials;
+mod events;
 mod network;
 mod nonce;
 mod tokens;
@@ -12,11 +13,13 @@ mod tokens;
 pub use credentials::{
     Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, Session, SignedIn, Users,
 };
+pub use events::{
+    AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog,
+    CredentialUse, MonitorItem, Threat,
+};
 pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;
-pub use tokens::{
-    ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord, role_of,
-};
+pub use tokens::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord};
 
 #[cfg(test)]
 mod tests;

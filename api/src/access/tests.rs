@@ -24,7 +24,7 @@ async fn a_token_has_its_users_roles_until_it_is_revoked() {
     let directory = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(directory.path()).await;
     let tokens = ApiTokens(state);
-    let (text, id) = tokens.issue(grant(), NOW).await.unwrap();
+    let (text, id) = tokens.issue(grant(), None, NOW).await.unwrap();
     let presented = TokenParts::read(text.expose()).unwrap();
     assert_eq!(tokens.find(&presented).await.unwrap().map(|record| record.grant), Some(grant()));
     let forged = format!("sr1_{id}_{}", "0".repeat(64));

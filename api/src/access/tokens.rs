@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts, TokenText};
-use strongroom_domain::{ClientId, Digest, Timestamp, UserId, governance::Role};
+use strongroom_domain::{ClientId, Digest, Timestamp, UserId, governance::Role, policy::Label};
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::KeyValueChange;
 use subtle::ConstantTimeEq as _;
@@ -63,6 +63,9 @@ pub struct TokenRecord {
     /// The access that the token grants.
     #[serde(flatten)]
     pub grant: Grant,
+    /// What the token is for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Label>,
     /// When the token was issued.
     pub issued_at: Timestamp,
     /// When the token was revoked, if it was.
@@ -101,13 +104,14 @@ impl ApiTokens {
     pub async fn issue(
         &self,
         grant: Grant,
+        name: Option<Label>,
         now: Timestamp,
     ) -> Result<(TokenText, ApiTokenId), ApiTokenError> {
         if grant.roles.is_empty() {
             return Err(ApiTokenError::NoRole);
         }
         let (text, parts) = TokenText::generate();
-        let record = TokenRecord { grant, issued_at: now, revoked_at: None };
+        let record = TokenRecord { grant, name, issued_at: now, revoked_at: None };
         let stored = StoredToken { hash: parts.digest(), record };
         self.0.put(&key(&parts.id), &stored).await?;
         Ok((text, parts.id))
@@ -121,7 +125,7 @@ impl ApiTokens {
         grant: Grant,
         now: Timestamp,
     ) -> Result<(), StateError> {
-        let record = TokenRecord { grant, issued_at: now, revoked_at: None };
+        let record = TokenRecord { grant, name: None, issued_at: now, revoked_at: None };
         let stored = StoredToken { hash: token.digest(), record };
         self.0.write(vec![self.0.create(&key(&token.id), &stored)?]).await?;
         Ok(())
@@ -177,6 +181,13 @@ impl ApiTokens {
         Ok(tokens)
     }
 
+    /// Returns the record of the token with this ID, or `None` if there is none or it is revoked.
+    pub async fn unrevoked(&self, id: &str) -> Result<Option<TokenRecord>, StateError> {
+        let Some(id) = ApiTokenId::parse(id) else { return Ok(None) };
+        let loaded = self.0.get::<StoredToken>(&key(&id)).await?;
+        Ok(loaded.map(|loaded| loaded.value.record).filter(|record| record.revoked_at.is_none()))
+    }
+
     /// Returns the record of a presented token, or `None` if it is unknown, has the wrong secret or
     /// is revoked. The [`ApiTokenScope`] isn't checked.
     pub async fn find(&self, presented: &TokenParts) -> Result<Option<TokenRecord>, StateError> {
@@ -191,9 +202,4 @@ impl ApiTokens {
 
 fn key(id: &ApiTokenId) -> String {
     format!("{PREFIX}{id}")
-}
-
-/// Returns the role with this name, such as `key_custodian`.
-pub fn role_of(name: &str) -> Option<Role> {
-    Role::ALL.into_iter().find(|role| role.name() == name)
 }

@@ -15,7 +15,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .says("Lists the open alerts, oldest first.", "")
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)
-        .pages(&["/security"])
+        .pages(&["/security", "/security/events.csv"])
         .list_of::<views::Alert>(),
     ]
 }

@@ -298,6 +298,13 @@ impl Application {
         self.respond(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
     }
 
+    /// Returns the height of a network's tip, and how many blocks the deposit scan is behind it.
+    /// `None` until the node has responded.
+    pub fn scan_progress(&self, network: Network) -> Option<(u64, u64)> {
+        let nodes = &self.0.parts.nodes;
+        Some((nodes.last_tip(network)?.height, nodes.scan_status(network)?.blocks_behind))
+    }
+
     /// Returns the latest results of the audit controls for the current quarter.
     pub fn controls(&self) -> Result<Arc<EvidenceReport>, ApiError> {
         let controls = self.custody()?.controls.as_ref().ok_or_else(|| {

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     ProposalId, UserId,
-    governance::{Role, UserChange},
+    governance::{Role, ServiceAccount, User, UserChange},
     policy::Label,
     proposal::{Proposal, Subject},
 };
@@ -57,7 +57,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .without_key(),
         post("name_invited_user", "/api/v1/approvals/{id}/contact", Application::name_invited)
             .says(
-                "Sets the name and e-mail address of a user whom the caller proposes to enroll.",
+                "Sets the name and e-mail address of a user or service account that the caller proposes to enroll.",
                 "The proposal must be open. Only an administrator can change them later.",
             )
             .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
@@ -166,11 +166,17 @@ impl Application {
     fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, ApiError> {
         let user = self.bus().read(|state| {
             let Proposal::Open(votes) = state.proposals.get(&proposal)? else { return None };
-            let Subject::Users(UserChange::Enroll(user)) = &votes.opened.subject else {
+            let Subject::Users(
+                UserChange::Enroll(User { id, .. })
+                | UserChange::EnrollServiceAccount(ServiceAccount { id, .. }),
+            ) = &votes.opened.subject
+            else {
                 return None;
             };
-            let is_new = !state.governance.in_force().ok()?.users.contains_key(&user.id);
-            (is_new && votes.opened.initiator == caller.user).then_some(user.id)
+            let governance = state.governance.in_force().ok()?;
+            let is_new =
+                !governance.users.contains_key(id) && !governance.service_accounts.contains_key(id);
+            (is_new && votes.opened.initiator == caller.user).then_some(*id)
         });
         let what = "open enrollment of yours";
         user.ok_or_else(|| ApiError::NotFound { what, id: proposal.to_string() })

@@ -25,8 +25,7 @@ pub(super) fn operations() -> Vec<Operation> {
             Ok(application.failures())
         })
         .says("Returns the counts of failed commands and refused requests.", "")
-        .roles(&[Role::Officer, Role::Auditor, Role::Administrator])
-        .pages(&["/security/sign-ins"]),
+        .roles(&[Role::Officer, Role::Auditor, Role::Administrator]),
     ]
 }
 

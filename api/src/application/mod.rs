@@ -2,8 +2,10 @@
 //! the command bus or served from the projections.
 
 mod alerts;
+mod api_tokens;
 mod approvals;
 mod assets;
+mod authentication_events;
 mod book_transfers;
 mod bulk_approval;
 mod calls;
@@ -45,6 +47,7 @@ pub mod views;
 mod wallets;
 mod webhooks;
 
+pub use api_tokens::{ApiTokenView, CONSOLE_TOKEN_ROLES};
 pub use approvals::{PasskeyToUse, VoteRequest};
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
@@ -67,6 +70,7 @@ pub use reserves::client_proof_file;
 pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
 pub use statements::AccountStatement;
+pub use webhooks::{WebhookDelivery, WebhookEndpoint};
 
 use std::{
     ops::Deref,
@@ -88,16 +92,18 @@ use tokio::{sync::Mutex, time::Instant};
 
 use self::quota::DailyQuotas;
 use crate::{
-    authorization::Authorization, caller::Caller, config::Limits, controls::Controls,
-    failure::ApiError,
+    access::AuthenticationLog, authorization::Authorization, caller::Caller, config::Limits,
+    controls::Controls, failure::ApiError,
 };
 
 /// All operations that are declared next to their handlers.
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         alerts::operations(),
+        api_tokens::operations(),
         approvals::operations(),
         assets::operations(),
+        authentication_events::operations(),
         book_transfers::operations(),
         bulk_approval::operations(),
         clients::operations(),
@@ -161,6 +167,8 @@ pub enum Host {
 pub struct CustodyParts {
     /// The connections to the signers.
     pub signers: Signers,
+    /// The record of sign-ins and rejected credentials.
+    pub authentication: AuthenticationLog,
     /// The publisher of witnessed checkpoints.
     pub checkpoints: Checkpoints,
     /// The audit controls, or `None` if none are configured.

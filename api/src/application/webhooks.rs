@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::{
     ApiError, Application, Call, Caller, LIST_OBJECT, ListCursor, ListOrder, Operation, Paging,
-    operation::{delete, get, get_with_query, post},
+    operation::{delete, get, get_with_query, post, post_without_body},
     outbox,
 };
 use crate::{reasons, webhooks};
@@ -26,6 +26,8 @@ const READERS: &[Role] = &[Role::Initiator, Role::Officer, Role::Auditor, Role::
 /// The maximum number of endpoints that can be created through the API. Each stores its own copy of
 /// undelivered events.
 const MAX_ENDPOINTS: usize = 16;
+/// The most failed deliveries that one request resends.
+const MAX_RESENT: u32 = 500;
 const MAX_URL_BYTES: usize = 2048;
 /// The longest time for which a rotated secret keeps signing, and the default.
 const MAX_OVERLAP_S: u64 = 24 * 60 * 60;
@@ -40,7 +42,9 @@ fn reading_operations() -> Vec<Operation> {
         get(
             "read_webhook_endpoints",
             "/api/v1/webhook-endpoints",
-            |application, call| async move { application.webhook_endpoints(&call.caller) },
+            |application, call| async move {
+                Ok(WebhookEndpointList::from_iter(application.webhook_endpoints(&call.caller)?))
+            },
         )
         .says("Lists the webhook endpoints, including those of the configuration file.", "")
         .roles(READERS),
@@ -63,7 +67,8 @@ fn reading_operations() -> Vec<Operation> {
             "Lists an endpoint's deliveries, oldest first.",
             "Of the successful ones, the newest 10,000 are kept.",
         )
-        .roles(READERS),
+        .roles(READERS)
+        .pages(&["/developers/webhooks/{id}"]),
     ]
 }
 
@@ -109,6 +114,18 @@ fn changing_operations() -> Vec<Operation> {
             .roles(&[Role::Initiator, Role::Administrator])
             .without_key()
             .status(202),
+        post_without_body(
+            "resend_failed_events",
+            "/api/v1/webhook-endpoints/{id}/resend-failed",
+            Application::resend_failed,
+        )
+        .says(
+            "Sends the oldest 500 of an endpoint's failed deliveries again.",
+            "Only the endpoint's creator or an administrator can.",
+        )
+        .roles(&[Role::Initiator, Role::Administrator])
+        .without_key()
+        .status(202),
     ]
 }
 
@@ -160,66 +177,66 @@ struct DeliveryQuery {
 
 /// A URL to which the server posts events.
 #[derive(Serialize, ToSchema)]
-struct WebhookEndpoint {
+pub struct WebhookEndpoint {
     /// A UUID, or the name that the configuration file gives the endpoint.
     #[schema(example = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")]
-    id: String,
+    pub id: String,
     /// Always `webhook_endpoint`.
     #[schema(example = "webhook_endpoint")]
-    object: &'static str,
+    pub object: &'static str,
     /// `enabled`, `deleted`, or `disabled` while `webhooks.allowed_origins` doesn't permit the URL.
     #[schema(example = "enabled")]
-    state: &'static str,
+    pub state: &'static str,
     /// The URL. Callers other than the creator get only its origin, because the rest can be a
     /// secret.
     #[schema(example = "https://erp.example/hooks/strongroom")]
-    url: String,
+    pub url: String,
     /// The subscribed event types. Empty: all.
     #[schema(example = json!(["posting.created"]))]
-    events: Vec<String>,
+    pub events: Vec<String>,
     /// The signing secret, for a Standard Webhooks library. Null unless this request generated it.
     #[schema(example = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")]
-    secret: Option<String>,
+    pub secret: Option<String>,
     /// The number of events that await delivery.
-    pending_deliveries: u64,
+    pub pending_deliveries: u64,
     /// The number of events for which all attempts have failed.
-    failed_deliveries: u64,
+    pub failed_deliveries: u64,
     /// The user or service account that created it. Null for an endpoint in the configuration file.
-    creator_id: Option<Uuid>,
+    pub creator_id: Option<Uuid>,
     /// When it was created. Null for an endpoint in the configuration file.
     #[schema(value_type = Option<String>, format = DateTime)]
-    created_at: Option<Timestamp>,
+    pub created_at: Option<Timestamp>,
     /// When it was created, or its secret was last rotated.
     #[schema(value_type = Option<String>, format = DateTime)]
-    updated_at: Option<Timestamp>,
+    pub updated_at: Option<Timestamp>,
 }
 
 /// The delivery of one event to one endpoint.
 #[derive(Serialize, ToSchema)]
-struct WebhookDelivery {
+pub struct WebhookDelivery {
     /// Always `webhook_delivery`.
     #[schema(example = "webhook_delivery")]
-    object: &'static str,
+    pub object: &'static str,
     /// The endpoint.
     #[schema(example = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")]
-    webhook_endpoint_id: String,
+    pub webhook_endpoint_id: String,
     /// The event.
     #[schema(value_type = Uuid)]
-    event_id: String,
+    pub event_id: String,
     /// The event's type.
     #[schema(example = "posting.created")]
-    event_type: String,
+    pub event_type: String,
     /// `pending`, `delivered`, or `failed` after the last attempt.
     #[schema(example = "delivered")]
-    state: &'static str,
+    pub state: &'static str,
     /// The number of attempts since the event was queued or resent.
-    attempts: u32,
+    pub attempts: u32,
     /// The last attempt's HTTP status, or its error.
     #[schema(example = "200")]
-    last_result: Option<String>,
+    pub last_result: Option<String>,
     /// When a delivery that has failed is retried.
     #[schema(value_type = Option<String>, format = DateTime)]
-    next_attempt_at: Option<Timestamp>,
+    pub next_attempt_at: Option<Timestamp>,
 }
 
 super::paging::list_of! {
@@ -325,7 +342,8 @@ impl Application {
         })
     }
 
-    fn webhook_endpoints(&self, caller: &Caller) -> Result<WebhookEndpointList, ApiError> {
+    /// Returns all webhook endpoints, without their secrets.
+    pub fn webhook_endpoints(&self, caller: &Caller) -> Result<Vec<WebhookEndpoint>, ApiError> {
         let endpoints = self.0.parts.webhooks.endpoints();
         endpoints.iter().map(|endpoint| self.endpoint_view(caller, endpoint)).collect()
     }
@@ -448,16 +466,44 @@ impl Application {
         Ok(WebhookDeliveryPage { object: LIST_OBJECT, data, has_more, next_cursor })
     }
 
+    /// Returns an endpoint's newest deliveries, newest first, optionally only those in one state.
+    pub fn newest_deliveries(
+        &self,
+        endpoint: &str,
+        state: Option<Delivery>,
+        limit: u32,
+    ) -> Result<Vec<WebhookDelivery>, ApiError> {
+        let messages = self.0.parts.webhooks.outbox().newest(endpoint, state, limit)?;
+        Ok(messages.into_iter().map(Into::into).collect())
+    }
+
+    /// Returns the endpoint, if the caller may resend its deliveries.
+    fn endpoint_to_resend_to(&self, caller: &Caller, id: &str) -> Result<Arc<Endpoint>, ApiError> {
+        let endpoint = self.endpoint(id)?;
+        if !endpoint.is_enabled() {
+            let problem = "it is disabled, because `webhooks.allowed_origins` lacks its origin";
+            return Err(ApiError::invalid_field("webhook_endpoint_id", problem));
+        }
+        require_creator_or_administrator(caller, &endpoint)?;
+        Ok(endpoint)
+    }
+
+    async fn resend_failed(self, call: Call) -> Result<WebhookEndpoint, ApiError> {
+        let endpoint = self.endpoint_to_resend_to(&call.caller, &call.in_path)?;
+        let sender = &self.0.parts.webhooks;
+        for message in sender.outbox().list(&endpoint.id, Some(Delivery::Failed), 0, MAX_RESENT)? {
+            sender.resend(&endpoint.id, &message.id)?;
+            // Each is a write to the disk.
+            tokio::task::yield_now().await;
+        }
+        self.endpoint_view(&call.caller, &endpoint)
+    }
+
     async fn resend_event(self, call: Call<ResendEvent>) -> Result<WebhookDelivery, ApiError> {
         let id: Uuid = call.id()?;
         let invalid = |problem| ApiError::invalid_field("webhook_endpoint_id", problem);
-        let endpoint = self.endpoint(&call.request.webhook_endpoint_id)?;
-        if !endpoint.is_enabled() {
-            return Err(invalid(
-                "it is disabled, because `webhooks.allowed_origins` lacks its origin",
-            ));
-        }
-        require_creator_or_administrator(&call.caller, &endpoint)?;
+        let endpoint =
+            self.endpoint_to_resend_to(&call.caller, &call.request.webhook_endpoint_id)?;
         let sender = &self.0.parts.webhooks;
         if let Some(message) = sender.resend(&endpoint.id, &id.to_string())? {
             return Ok(message.into());

@@ -15,7 +15,7 @@ use strongroom_follower::LOG_POSITION_HEADER;
 
 use super::{Problem, Shared, operations, problem::render_for_caller};
 use crate::{
-    access::network_of,
+    access::{AuthenticationEventKind, network_of},
     application::MAX_PSBT_BYTES,
     authorization::LoadShedding,
     caller::{Caller, Credential},
@@ -116,7 +116,11 @@ async fn identify(shared: &Shared, peer: Peer, parts: &mut Parts) -> Result<Call
     if let Some(authorization) = parts.headers.get(AUTHORIZATION) {
         let token = authorization.to_str().ok();
         let token = token.and_then(|header| PresentedToken::bearer(header, peer.0));
-        return shared.sign_in.by_token(&token.ok_or(ApiError::Unauthenticated)?).await;
+        let Some(token) = token else {
+            shared.sign_in.record(AuthenticationEventKind::InvalidToken, None, peer.0);
+            return Err(ApiError::Unauthenticated);
+        };
+        return shared.sign_in.by_token(&token).await;
     }
     let sign_in = &shared.sign_in;
     if parts.headers.contains_key(SIGNATURE_INPUT) {

@@ -27,7 +27,7 @@ pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument};
 pub(crate) use projections::pascal_case;
-pub use projections::{encoded, read_query};
+pub use projections::{csv_cell, encoded, read_query};
 pub(crate) use request_id::{RequestId, with_request_id};
 pub use sessions::signing_in;
 

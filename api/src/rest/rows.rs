@@ -92,9 +92,9 @@ fn describe(operation: &Operation) -> Value {
     for name in in_path {
         let thing = tag.strip_suffix('s').unwrap_or(tag);
         let thing = thing.replace('-', " ");
-        // The webhook endpoints of the configuration file have names instead of UUIDs.
+        // API tokens and the webhook endpoints of the configuration file have no UUIDs.
         let mut schema = json!({ "type": "string" });
-        if tag != "webhook-endpoints" {
+        if !segments.iter().any(|segment| ["api-tokens", "webhook-endpoints"].contains(segment)) {
             schema["format"] = "uuid".into();
         }
         parameters.push(json!({

@@ -6,17 +6,25 @@ use std::{net::IpAddr, sync::Arc};
 use axum::http::{HeaderMap, request};
 use ed25519_dalek::VerifyingKey;
 use strongroom_credentials::{ServiceKind, TokenParts};
+use strongroom_domain::governance::ServiceAccount;
 
 use super::{
     CurrentSession, SignIn,
     request_signature::{ClaimedSignature, SignableRequest},
     site::Cookie,
 };
-use crate::access::{Method, TokenRecord, allows};
+use crate::access::{
+    AuthenticationEvent, AuthenticationEventKind as Kind, CredentialUse, Method, TokenRecord,
+    allows,
+};
 use crate::{
     caller::{Caller, Credential},
     failure::{ApiError, SignatureError},
 };
+
+/// Marks a request that a page sends without the user's doing. It doesn't reset the session's idle
+/// timeout, so an unattended screen still signs out.
+const BACKGROUND_HEADER: &str = "strongroom-background";
 
 /// The hash of an API token, and the IP address that presented it. A WebSocket keeps this in order
 /// to revalidate the token.
@@ -52,15 +60,23 @@ impl SignIn {
     pub async fn by_token(&self, presented: &PresentedToken) -> Result<Caller, ApiError> {
         let from = presented.from;
         let record = self.tokens.find(&presented.token).await?;
-        let TokenRecord { grant, issued_at, .. } = record.ok_or(ApiError::Unauthenticated)?;
+        let Some(TokenRecord { grant, issued_at, .. }) = record else {
+            self.record(Kind::InvalidToken, None, from);
+            return Err(ApiError::Unauthenticated);
+        };
         let token = presented.token.id.clone();
+        let rejected = |kind| {
+            let event = self.event(kind, Some(grant.user), from);
+            self.events.record(AuthenticationEvent { token: Some(token.to_string()), ..event });
+            ApiError::Unauthenticated
+        };
         if grant.bounds.has_expired(self.now()) {
             tracing::warn!(%token, %from, "rejected an expired API token");
-            return Err(ApiError::Unauthenticated);
+            return Err(rejected(Kind::LapsedCredential));
         }
         if !allows(&grant.bounds.networks, from) {
             tracing::warn!(%token, %from, "rejected an API token from outside its allowed IP ranges");
-            return Err(ApiError::Unauthenticated);
+            return Err(rejected(Kind::OutsideAllowlist));
         }
         // A mirror forwards writes under its service account, so its tokens belong to that account.
         let as_service_account = || {
@@ -68,7 +84,7 @@ impl SignIn {
             (self.service == ServiceKind::Mirror).then_some(account.roles)
         };
         let roles = self.governance.roles(grant.user).or_else(as_service_account);
-        let roles = roles.ok_or(ApiError::Unauthenticated)?;
+        let roles = roles.ok_or_else(|| rejected(Kind::LapsedCredential))?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         // A token that predates a suspension may be stolen, so it never regains its rights. During
         // the suspension it still works for recovery proposals, because issuing a new token
@@ -76,11 +92,12 @@ impl SignIn {
         let standing = self.governance.standing(grant.user, issued_at);
         if standing.is_revoked {
             tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");
-            return Err(ApiError::Unauthenticated);
+            return Err(rejected(Kind::LapsedCredential));
         }
+        let at = self.now();
+        self.events.record_use(token.to_string(), CredentialUse { at, address: from });
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
-        let at = self.now();
         let caller = Caller { user: grant.user, roles, suspended_roles: None, clients, via, at };
         Ok(standing.apply(caller))
     }
@@ -98,7 +115,11 @@ impl SignIn {
             return Ok(None);
         };
         let now = self.now();
-        let session = self.users.session(user, &secret, now).await?;
+        let session = if headers.contains_key(BACKGROUND_HEADER) {
+            self.users.get(user).await?.session(&secret, now).cloned()
+        } else {
+            self.users.session(user, &secret, now).await?
+        };
         let Some(mut session) = session else { return Ok(None) };
         let Some(roles) = self.governance.roles(session.user) else { return Ok(None) };
         let standing = self.governance.standing(session.user, session.began_at);
@@ -132,12 +153,19 @@ impl SignIn {
     /// still check it against the signed digest.
     pub fn by_signature(&self, request: &request::Parts, from: IpAddr) -> Result<Caller, ApiError> {
         let now = self.now();
+        let invalid = |account, error| {
+            self.record(Kind::InvalidSignature, account, from);
+            ApiError::RequestSignature(error)
+        };
         let claimed =
-            ClaimedSignature::read(&request.headers, now).map_err(ApiError::RequestSignature)?;
-        let refused = |reason: &'static str| {
+            ClaimedSignature::read(&request.headers, now).map_err(|error| invalid(None, error))?;
+        let account = Some(claimed.service_account);
+        let refused_as = |kind, reason: &'static str| {
             tracing::warn!(service_account = %claimed.service_account, %from, reason, "refused a signed request");
+            self.record(kind, account, from);
             ApiError::RequestSignature(SignatureError::Unauthorized)
         };
+        let refused = |reason| refused_as(Kind::InvalidSignature, reason);
         let service_account = self.governance.service_account(claimed.service_account);
         let service_account = service_account
             .ok_or_else(|| refused("the governance configuration has no such service account"))?;
@@ -154,21 +182,38 @@ impl SignIn {
             if error == SignatureError::Unauthorized {
                 refused("the signature is wrong")
             } else {
-                ApiError::RequestSignature(error)
+                invalid(account, error)
             }
         })?;
         if now >= service_account.expires_at {
-            return Err(refused("the service account's key has expired"));
+            return Err(refused_as(
+                Kind::LapsedCredential,
+                "the service account's key has expired",
+            ));
         }
         if self.governance.standing(service_account.id, now).is_suspended {
-            return Err(refused("the service account is suspended"));
+            return Err(refused_as(Kind::LapsedCredential, "the service account is suspended"));
         }
         let ranges: Result<Vec<_>, _> =
             service_account.networks.iter().map(|text| text.parse()).collect();
         if !ranges.is_ok_and(|ranges| allows(&ranges, from)) {
-            return Err(refused("the service account may not use this address"));
+            return Err(refused_as(
+                Kind::OutsideAllowlist,
+                "the service account may not use this address",
+            ));
         }
-        // The signature is valid, so the errors from here on can be specific.
+        self.accept_signature(claimed, service_account, from)
+    }
+
+    /// Rejects a replay of a valid signature, or returns its caller. The errors can be specific,
+    /// because the sender has proved that it holds the key.
+    fn accept_signature(
+        &self,
+        claimed: ClaimedSignature,
+        service_account: ServiceAccount,
+        from: IpAddr,
+    ) -> Result<Caller, ApiError> {
+        let now = self.now();
         // No earlier custody server can have accepted a request from an account that this one has
         // enrolled. Other services only follow the log, so they can't tell.
         let is_new = self.service == ServiceKind::Custody
@@ -181,8 +226,11 @@ impl SignIn {
         }
         // This comes last, so that an attacker can't use up the service account's nonces.
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
+            self.record(Kind::InvalidSignature, Some(service_account.id), from);
             return Err(ApiError::RequestSignature(SignatureError::NonceReused));
         }
+        let used = CredentialUse { at: now, address: from };
+        self.events.record_use(service_account.id.to_string(), used);
         let scopes = service_account.scopes.iter().map(ToString::to_string).collect();
         let via = Credential::ServiceAccount { scopes };
         Ok(Caller {

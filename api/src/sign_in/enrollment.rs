@@ -16,7 +16,9 @@ use super::{
     entry::normalized_name,
     recovery_code,
 };
-use crate::access::{Account, Credentials, Method, SignedIn, Users};
+use crate::access::{
+    Account, AuthenticationEventKind as Kind, Credentials, Method, SignedIn, Users,
+};
 use crate::failure::ApiError;
 
 /// The result of a completed enrollment.
@@ -41,6 +43,16 @@ fn require_name(name: &str) -> Result<(), ApiError> {
 impl SignIn {
     /// Starts a session in which the invited user can only read data and register their passkey.
     pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, ApiError> {
+        let signed_in = self.redeem_invitation(text, from).await;
+        match &signed_in {
+            Ok(signed_in) => self.record(Kind::InvitationUsed, Some(signed_in.session.user), from),
+            Err(ApiError::InvitationRefused) => self.record(Kind::WrongInvitation, None, from),
+            Err(_) => {}
+        }
+        signed_in
+    }
+
+    async fn redeem_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, ApiError> {
         let invitation = Invitation::read(text.trim()).ok_or(ApiError::InvitationRefused)?;
         let invitation = invitation.hash(self.service);
         let now = self.now();
@@ -95,6 +107,7 @@ impl SignIn {
         let (recovery_codes, hashes) = recovery_code::generate_ten(user);
         let account = Account::new(invited.name.clone(), passkey, hashes);
         let signed_in = self.enroll(&invited, &account, from).await?;
+        self.record(Kind::PasskeyAdded, Some(user), from);
         tracing::info!(%user, %from, "an invited user created their passkey");
         Ok(Enrolled { signed_in, recovery_codes })
     }

@@ -8,7 +8,7 @@ use webauthn_rs::prelude::PublicKeyCredential;
 
 use super::{PasskeyQuestion, SignIn, recovery_code};
 use crate::{
-    access::{Credentials, Method, SignedIn},
+    access::{AuthenticationEventKind as Kind, Credentials, Method, SignedIn},
     failure::ApiError,
 };
 
@@ -38,8 +38,9 @@ impl SignIn {
         let begin = |user, credentials: &mut Credentials| {
             Ok(credentials.begin_session(user, Method::Passkey, None, from, now))
         };
-        let signed_in = self.prove(ceremony, credential, begin).await?;
+        let signed_in = self.prove(ceremony, credential, from, begin).await?;
         let session = &signed_in.session;
+        self.record(Kind::SignedIn, Some(session.user), from);
         tracing::info!(user = %session.user, session = %session.id, %from, "signed in");
         Ok(signed_in)
     }
@@ -72,7 +73,9 @@ impl SignIn {
         let signed_in = self.users.change(user, now, begin).await;
         if signed_in.is_ok() {
             tracing::warn!(%user, %from, "a user signed in with a recovery code");
+            self.record(Kind::RecoveryCodeUsed, Some(user), from);
         } else {
+            self.record(Kind::WrongRecoveryCode, Some(user), from);
             // Log only a pseudonym. Names are personal data, and users sometimes type a secret into
             // the wrong field.
             let name = hex::encode(self.pseudonym("log", &name)?.get(..8).unwrap_or_default());

@@ -6,6 +6,7 @@ mod ceremony;
 mod enrollment;
 mod entry;
 mod governance_view;
+mod monitor;
 mod passkey;
 mod peer;
 mod recovery_code;
@@ -17,11 +18,15 @@ pub use callers::PresentedToken;
 pub use ceremony::{NewPasskeyQuestion, PasskeyQuestion};
 pub use enrollment::Enrolled;
 pub use governance_view::GovernanceView;
+pub use monitor::AuthenticationMonitor;
 pub use passkey::CopiedPasskeys;
 pub use peer::{Peer, is_proxy};
 pub use site::{CSRF_HEADER, Site, SiteError, csrf_token};
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use hmac::{Hmac, Mac as _};
 use ipnet::IpNet;
@@ -31,7 +36,10 @@ use strongroom_domain::{Timestamp, UserId};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
-use crate::access::{ApiTokens, Nonces, Session, Users};
+use crate::access::{
+    ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces, Session,
+    Users,
+};
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::ApiError};
 
 /// Why authentication couldn't be set up. The server doesn't start without it.
@@ -73,6 +81,7 @@ pub struct SignIn {
     governance: GovernanceView,
     users: Users,
     tokens: ApiTokens,
+    events: AuthenticationLog,
     nonces: Arc<Nonces>,
     /// The service accounts that were enrolled when this process started.
     earlier_accounts: Arc<[UserId]>,
@@ -127,6 +136,7 @@ impl SignIn {
             nonces: Arc::new(Nonces::new(clock())),
             names_secret: Arc::new(state.secret("names").await?),
             users,
+            events: AuthenticationLog::open(state.clone(), clock()).await?,
             tokens: ApiTokens(state),
             nobodys_key: passkey::nobodys_key(),
             sealer,
@@ -172,6 +182,32 @@ impl SignIn {
     /// Returns the current time of the configured [`Clock`].
     pub fn now(&self) -> Timestamp {
         (self.clock)()
+    }
+
+    /// Returns the log of sign-ins and rejected credentials.
+    pub const fn authentication_log(&self) -> &AuthenticationLog {
+        &self.events
+    }
+
+    /// Returns an event that is happening now. It names `user` only if they are enrolled, so that
+    /// strangers can't fill the authentication log with IDs of their choice.
+    fn event(
+        &self,
+        kind: AuthenticationEventKind,
+        user: Option<UserId>,
+        from: IpAddr,
+    ) -> AuthenticationEvent {
+        let is_enrolled = |user: &UserId| {
+            self.governance.roles(*user).is_some()
+                || self.governance.service_account(*user).is_some()
+        };
+        let event = AuthenticationEvent::new(kind, self.now());
+        AuthenticationEvent { user: user.filter(is_enrolled), address: Some(from), ..event }
+    }
+
+    /// Records an event in the authentication log.
+    pub(crate) fn record(&self, kind: AuthenticationEventKind, user: Option<UserId>, from: IpAddr) {
+        self.events.record(self.event(kind, user, from));
     }
 
     /// Returns an HMAC of a name, which only the servers of this log can compute.

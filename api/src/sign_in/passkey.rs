@@ -4,7 +4,7 @@
 //! A passkey can have a signature counter. If the counter goes backward, an attacker may have
 //! cloned the passkey.
 
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::SigningKey;
@@ -21,7 +21,7 @@ use super::{
     ceremony::{Ceremony, OpenCeremony},
 };
 use crate::{
-    access::{Credentials, OwnPasskey},
+    access::{AuthenticationEventKind, Credentials, OwnPasskey},
     failure::ApiError,
     reasons,
 };
@@ -98,13 +98,18 @@ impl SignIn {
         &self,
         ceremony: &str,
         credential: &PublicKeyCredential,
+        from: IpAddr,
         mut change: impl FnMut(UserId, &mut Credentials) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
         let now = self.now();
+        let refused = |user| {
+            self.record(AuthenticationEventKind::WrongPasskey, user, from);
+            ApiError::SignInRefused
+        };
         let Some(OpenCeremony { id, until, ceremony: Ceremony::Prove { user, state } }) =
             self.open_ceremony(ceremony)
         else {
-            return Err(ApiError::SignInRefused);
+            return Err(refused(None));
         };
         let verified = self.site.webauthn.finish_passkey_authentication(credential, &state);
         let authentication = match verified {
@@ -117,15 +122,15 @@ impl SignIn {
                     own.map(|own| own.may_be_copied = true).ok_or(ApiError::SignInRefused)
                 };
                 self.users.change(user, now, mark).await?;
-                return Err(ApiError::SignInRefused);
+                return Err(refused(Some(user)));
             }
             Err(error) => {
                 tracing::info!(%user, %error, "refused a passkey");
-                return Err(ApiError::SignInRefused);
+                return Err(refused(Some(user)));
             }
         };
         // A user who was removed from the governance configuration can still have passkeys.
-        self.governance.roles(user).ok_or(ApiError::SignInRefused)?;
+        self.governance.roles(user).ok_or_else(|| refused(None))?;
         // This is one atomic change, so that an assertion never takes effect without being marked
         // as used.
         let accept = |credentials: &mut Credentials| {
@@ -138,7 +143,11 @@ impl SignIn {
             }
             change(user, credentials)
         };
-        self.users.change(user, now, accept).await
+        let accepted = self.users.change(user, now, accept).await;
+        if matches!(accepted, Err(ApiError::SignInRefused)) {
+            return Err(refused(Some(user)));
+        }
+        accepted
     }
 }
 

@@ -13,7 +13,9 @@ use super::{
     CurrentSession, NewPasskeyQuestion, PasskeyQuestion, SignIn, ceremony::Ceremony, recovery_code,
 };
 use crate::{
-    access::{Account, Credentials, Method, OwnPasskey, Session, SignedIn},
+    access::{
+        Account, AuthenticationEventKind, Credentials, Method, OwnPasskey, Session, SignedIn,
+    },
     caller::STEP_UP_S,
     failure::ApiError,
     reasons,
@@ -42,7 +44,7 @@ impl SignIn {
         let step_up = |_, credentials: &mut Credentials| {
             credentials.step_up(&current.secret, from, now).ok_or(ApiError::SignInRefused)
         };
-        let signed_in = self.prove(ceremony, credential, step_up).await?;
+        let signed_in = self.prove(ceremony, credential, from, step_up).await?;
         let session = &signed_in.session;
         tracing::info!(user = %session.user, session = %session.id, %from, "stepped up");
         Ok(signed_in)
@@ -93,6 +95,7 @@ impl SignIn {
             Ok(signed_in)
         };
         let signed_in = self.users.change(user, now, add).await?;
+        self.record(AuthenticationEventKind::PasskeyAdded, Some(user), from);
         tracing::info!(%user, session = %signed_in.session.id, "added a passkey");
         Ok(signed_in)
     }

@@ -357,6 +357,20 @@ impl Outbox {
         }
     }
 
+    /// Returns an endpoint's `limit` newest messages, newest first, optionally filtered by status.
+    pub fn newest(
+        &self,
+        webhook: &str,
+        delivery: Option<Delivery>,
+        limit: u32,
+    ) -> Result<Vec<Message>, OutboxError> {
+        let query =
+            "SELECT * FROM messages WHERE webhook = ?1 AND delivery = coalesce(?2, delivery)
+            ORDER BY place DESC LIMIT ?3";
+        let values = params![webhook, delivery.map(Delivery::name), limit];
+        self.db().prepare_cached(query)?.query_and_then(values, message)?.collect()
+    }
+
     /// Returns an endpoint's cursor and message counts, which are all zero for an unknown endpoint.
     pub fn queue_status(&self, webhook: &str) -> Result<QueueStatus, OutboxError> {
         let figures = "SELECT coalesce((SELECT cursor FROM webhooks WHERE id = ?1), 0),

@@ -55,7 +55,7 @@ use strongroom_api::{
     authorization::{Authorization, AuthorizationConfig},
     config::Config,
     rest::operations,
-    sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
+    sign_in::{AuthenticationMonitor, Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
     Bus, LogClock,
@@ -201,14 +201,22 @@ impl Server {
         worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
         worker.start(CopiedPasskeys(Arc::clone(&sign_in)));
+        AuthenticationMonitor::start(&sign_in, &mut worker);
         outbox::start(&webhooks, &state, &bus, &projections, &mut worker);
         let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
         worker.start(alerts.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
         jobs::start_mail(&config, sign_in.site(), &bus, &alerts, &state, &mut worker)?;
         let (last_backup, reserves_directory) = (directory.last_backup(), directory.reserves());
-        let custody =
-            CustodyParts { signers, checkpoints, controls, last_backup, reserves_directory };
+        let authentication = sign_in.authentication_log().clone();
+        let custody = CustodyParts {
+            signers,
+            authentication,
+            checkpoints,
+            controls,
+            last_backup,
+            reserves_directory,
+        };
         let parts = ApplicationParts {
             host: Host::Custody(custody),
             bus,
@@ -255,6 +263,12 @@ impl Server {
         listening_addresses.close().await;
         worker.stop().await;
         tasks.shutdown().await;
+        if let Ok(log) = application.authentication_log()
+            && result.is_ok()
+            && let Err(error) = log.store().await
+        {
+            tracing::warn!(%error, "the newest authentication events are lost");
+        }
         // After a failure, the in-memory state may be wrong, so it must not become a snapshot.
         if result.is_ok() {
             application.bus().durable().await;

@@ -22,6 +22,8 @@ use crate::{caller::Credential, reasons};
 /// The reads that report on the custody server's own process, nodes or files.
 const CUSTODY_READS: &[&str] = &[
     "export_offline_session",
+    "read_api_tokens",
+    "read_authentication_events",
     "read_contacts",
     "read_controls",
     "read_failures",
@@ -36,6 +38,7 @@ const LOCAL_WRITES: &[&str] = &[
     "create_webhook_endpoint",
     "delete_webhook_endpoint",
     "resend_event",
+    "resend_failed_events",
     "rotate_webhook_secret",
     "set_contact",
 ];

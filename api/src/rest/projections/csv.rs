@@ -69,7 +69,7 @@ pub(super) fn write(projection: &Projection, rows: &[Row], tokens: &Tokens) -> S
     for row in rows {
         let cells = exported.iter().map(|column| {
             let converted = for_humans(projection, column, row, tokens).map(Value::String);
-            cell(converted.as_ref().unwrap_or_else(|| row.get(column.name)))
+            csv_cell(converted.as_ref().unwrap_or_else(|| row.get(column.name)))
         });
         lines.push(cells.collect::<Vec<_>>().join(","));
     }
@@ -144,7 +144,7 @@ fn sums_by_asset(column: &str, content: &Value) -> Option<Vec<(Asset, Amount)>> 
 
 /// Escapes a cell. An apostrophe is prepended if a spreadsheet would evaluate it as a formula (CSV
 /// injection), because an attacker controls some values, such as a destination.
-fn cell(value: &Value) -> String {
+pub fn csv_cell(value: &Value) -> String {
     let text = match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -221,7 +221,7 @@ mod tests {
             (json!(7), "7"),
             (json!(null), ""),
         ] {
-            assert_eq!(cell(&value), written);
+            assert_eq!(csv_cell(&value), written);
         }
     }
 }

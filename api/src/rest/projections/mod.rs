@@ -8,6 +8,8 @@ pub(super) mod statements;
 pub(crate) use document::pascal_case;
 pub(super) use document::{CURSOR_EXAMPLE, ID, describe_projections, example};
 
+pub use csv::csv_cell;
+
 use std::{collections::BTreeSet, fmt::Write as _};
 
 use axum::{

@@ -11,7 +11,7 @@ use std::{
 use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
-use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, role_of};
+use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant};
 use strongroom_cli::CliArguments;
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
@@ -179,9 +179,11 @@ fn issue_tokens(directory: &Path, sealer: &Arc<Sealer>) {
             ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
         let state = state.unwrap();
         for (name, _, roles) in USERS {
-            let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();
+            let roles =
+                roles.iter().map(|role| serde_json::from_value((*role).into()).unwrap()).collect();
             let grant = Grant { user: user(name), roles, bounds: ApiTokenScope::default() };
-            let (text, _) = ApiTokens(state.clone()).issue(grant, clock::now()).await.unwrap();
+            let (text, _) =
+                ApiTokens(state.clone()).issue(grant, None, clock::now()).await.unwrap();
             write_private(&directory.join(format!("{name}.token")), text.expose());
         }
     });

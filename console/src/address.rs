@@ -45,7 +45,12 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose_release_key",
             "propose_release_signer",
             "import_offline_session",
-            "end_sessions",
+            "acknowledge_alert",
+            "quarantine_signer",
+            "revoke_api_token",
+            "suspend_user",
+            "read_authentication_events",
+            "read_security_events",
             "read_interruptions",
             "read_freezes",
             "read_refusals",
@@ -72,7 +77,7 @@ pub(crate) fn start(address: &ServerAddress) -> &'static str {
     if address.section.is_empty() {
         return "/";
     }
-    PAGES.iter().find(|page| page.section == address.section).map_or("/", |page| page.path)
+    PAGES.iter().find(|page| page.section() == address.section).map_or("/", |page| page.path)
 }
 
 /// Returns `true` if `operation` is available at the address of `section`.
@@ -80,7 +85,8 @@ pub(crate) fn start(address: &ServerAddress) -> &'static str {
 /// The main address, whose `section` is empty, offers everything. A section's own address offers
 /// only what its pages need.
 pub fn offers(section: &str, operation: &str) -> bool {
-    let is_own = |path: &str| PAGES.iter().any(|page| page.section == section && page.path == path);
+    let is_own =
+        |path: &str| PAGES.iter().any(|page| page.section() == section && page.path == path);
     let mut entries = TABLE.iter().filter(|entry| entry.name == operation);
     let mut actions = SECTION_OPERATIONS.iter().filter(|(name, _)| *name == section);
     section.is_empty()
@@ -100,12 +106,12 @@ fn diversion(
     route: &str,
     path: &str,
 ) -> Option<Diversion> {
-    let has_section = |page: &&PageRoute| page.path == route && !page.section.is_empty();
+    let has_section = |page: &&PageRoute| page.path == route && !page.section().is_empty();
     match PAGES.iter().find(has_section) {
-        Some(page) if address.serves(page.section) => None,
+        Some(page) if address.serves(page.section()) => None,
         Some(_) if route == "/" => Some(Diversion::MovedTo(start(address).to_owned())),
         Some(page) => {
-            let origin = address.origins.get(address.serving_section(page.section)).cloned();
+            let origin = address.origins.get(address.serving_section(page.section())).cloned();
             Some(Diversion::MovedTo(origin.unwrap_or_default() + path))
         }
         None if address.section.is_empty() => None,
@@ -155,7 +161,8 @@ pub(crate) async fn serve_approvers_as_relay(
         return next.run(request).await;
     }
     let route = route.as_str();
-    let is_approval_page = |page: &PageRoute| page.path == route && page.section == address.section;
+    let is_approval_page =
+        |page: &PageRoute| page.path == route && page.section() == address.section;
     if PAGES.iter().any(is_approval_page) || ["/sign-in", "/enroll"].contains(&route) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
         let custody = address.origins.get("").cloned().unwrap_or_default();

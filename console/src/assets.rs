@@ -15,6 +15,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("strongroom.css", STYLE, include_bytes!("assets/strongroom.css")),
     ("components.css", STYLE, include_bytes!("assets/components.css")),
     ("strongroom.js", SCRIPT, include_bytes!("assets/strongroom.js")),
+    ("live.js", SCRIPT, include_bytes!("assets/live.js")),
     ("server.js", SCRIPT, include_bytes!("assets/server.js")),
     ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
     ("approval-message.js", SCRIPT, include_bytes!("assets/approval-message.js")),

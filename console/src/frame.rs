@@ -17,7 +17,7 @@ use strongroom_api::{
     caller::Caller,
     failure::ApiError,
     names::UserNames,
-    rest::{Problem, ServerAddress, Shared},
+    rest::{Problem, ServerAddress, Shared, operations::for_route},
 };
 use strongroom_domain::{
     ErrorCode, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
@@ -27,10 +27,11 @@ use strongroom_projections::{CLIENTS, Filter, Row, WALLETS};
 use strongroom_service::clock;
 
 use crate::{
-    PAGES,
+    PAGES, PageRoute,
     escape::{Markup, markup},
-    format::{entry, exact_time, user},
+    format::{entry, exact_time, short_id, user},
     list::{Named, datalist},
+    navigation::{Link, MenuGroup, MenuView, Tabs},
 };
 
 /// The context of a page request: the caller, and the data that every page shows.
@@ -125,9 +126,29 @@ impl PageContext {
         if id == self.me() { user(id, id) } else { self.name(id) }
     }
 
-    fn name(&self, id: &str) -> String {
+    /// Returns the name of a user or service account, or the end of their ID.
+    pub(super) fn name(&self, id: &str) -> String {
         let name = id.parse::<UserId>().ok().and_then(|id| self.names.get(&id));
         name.map_or_else(|| user(id, ""), ToString::to_string)
+    }
+
+    /// Names the actor of a log entry, such as `user:…`, `signer:…` or `worker`.
+    pub(super) fn actor(&self, actor: &str) -> String {
+        match actor.split_once(':') {
+            Some(("user", id)) if id != UserId::SERVER.to_string() => self.name(id),
+            Some(("signer", id)) => {
+                let label = id.parse().ok().and_then(|id| self.label(LabelTarget::Signer(id)));
+                label.unwrap_or_else(|| format!("Signer …{}", short_id(id)))
+            }
+            _ if actor == "genesis" => "Genesis".to_owned(),
+            _ => "System".to_owned(),
+        }
+    }
+
+    /// Returns `true` if the user may open a page. `url` is its route, with any query or fragment.
+    pub(super) fn may_open(&self, url: &str) -> bool {
+        let route = url.split(['?', '#']).next().unwrap_or_default();
+        for_route("GET", route).is_some_and(|operation| self.may(operation))
     }
 
     /// Returns `true` if the user may perform `operation`, possibly after a step-up.
@@ -211,8 +232,17 @@ impl PageContext {
         let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];
         let freeze =
             FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
+        let route = PAGES.iter().find(|page| page.path == self.path);
+        let menu = MenuView {
+            item: route.map_or("", |page| page.item),
+            origin: "",
+            is_offered: &|page| is_in_menu(&self.address, page) && self.may_open(page.path),
+            counts: &counts,
+        };
+        let main = with_tabs(main, menu.tabs(menu.item, &self.path));
         let navigation = Navigation {
-            sections: sections(&self.path, &counts, &self.address),
+            groups: menu.groups(),
+            is_live: route.is_some_and(|page| page.is_live),
             has_search: self.address.serves("Custody"),
             user: self.name(&self.me()),
             freeze: (self.is_officer() && !self.is_mirror()).then(|| markup(&freeze)),
@@ -256,7 +286,9 @@ struct FreezeDialog<'a> {
 
 #[derive(Default)]
 struct Navigation {
-    sections: Vec<NavigationSection>,
+    groups: Vec<MenuGroup>,
+    /// Whether the page updates itself.
+    is_live: bool,
     /// Whether this address serves `/search`. The CSP forbids submitting a form to another origin.
     has_search: bool,
     user: String,
@@ -268,55 +300,17 @@ struct Navigation {
     behind: Option<String>,
 }
 
-struct NavigationSection {
-    link: Link,
-    tabs: Vec<Link>,
+/// A mirror has only the approval pages, and must not lead approvers to the custody server's.
+fn is_in_menu(address: &ServerAddress, page: &PageRoute) -> bool {
+    address.section != "Approvals" || page.section() == address.section
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
-struct Link {
-    name: &'static str,
-    path: &'static str,
-    is_here: bool,
-    /// The number of items there that need attention.
-    count: usize,
-}
-
-/// Creates one link per name, pointing to the first page with that name.
-fn links(pages: impl Iterator<Item = (&'static str, &'static str)>, here: &str) -> Vec<Link> {
-    let mut links: Vec<Link> = Vec::new();
-    for (name, path) in pages.filter(|(name, _)| !name.is_empty()) {
-        if links.iter().all(|link| link.name != name) {
-            links.push(Link { name, path, is_here: name == here, count: 0 });
-        }
+/// Inserts the tabs below the page's header, if the page is one of them and there are several.
+fn with_tabs(main: Markup, tabs: Vec<Link>) -> Markup {
+    if tabs.len() < 2 || !tabs.iter().any(|tab| tab.is_here) {
+        return main;
     }
-    links
-}
-
-/// Builds the navigation. `path`, the current page, and the keys of `counts` are routes in
-/// [`PAGES`]. A section's own address shows only that section.
-fn sections(
-    path: &str,
-    counts: &[(&str, usize)],
-    address: &ServerAddress,
-) -> Vec<NavigationSection> {
-    let here = PAGES.iter().find(|page| page.path == path);
-    let pages =
-        PAGES.iter().filter(|page| address.section.is_empty() || address.serves(page.section));
-    let section_links =
-        links(pages.map(|page| (page.section, page.path)), here.map_or("", |page| page.section));
-    let with_tabs = |mut link: Link| {
-        let tab_here = here.filter(|_| link.is_here).map_or("", |page| page.tab);
-        let own_pages = PAGES.iter().filter(|page| page.section == link.name);
-        let mut tabs = links(own_pages.map(|page| (page.tab, page.path)), tab_here);
-        for tab in &mut tabs {
-            let count = counts.iter().find(|(counted, _)| *counted == tab.path);
-            tab.count = count.map_or(0, |(_, count)| *count);
-        }
-        link.count = tabs.iter().map(|tab| tab.count).sum();
-        NavigationSection { link, tabs }
-    };
-    section_links.into_iter().map(with_tabs).collect()
+    Safe(main.0.replacen("</header>", &format!("</header>{}", markup(&Tabs { tabs }).0), 1))
 }
 
 impl Page {
@@ -336,15 +330,20 @@ impl Page {
         here: &str,
         me: UserId,
     ) -> Self {
-        let link = Link { name: "Compliance", path: "/", is_here: true, count: 0 };
-        let tabs = links(section_paths.iter().copied(), here);
+        let tab = |(name, path): &(&'static str, &str)| Link {
+            name,
+            url: (*path).to_owned(),
+            is_here: *name == here,
+            ..Link::default()
+        };
+        let menu = MenuView { item: "Compliance", origin: "", is_offered: &|_| true, counts: &[] };
         let navigation = Navigation {
-            sections: vec![NavigationSection { link, tabs }],
+            groups: menu.groups(),
             user: user(&me.to_string(), ""),
             ..Navigation::default()
         };
         let title = title.to_owned();
-        let main = markup(main);
+        let main = with_tabs(markup(main), section_paths.iter().map(tab).collect());
         Self { title, navigation: Some(navigation), is_narrow: false, main }
     }
 
@@ -472,7 +471,13 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
         MIRROR_OUTAGE.clone_into(&mut problem.detail);
     }
     let navigation = address.map(|address| Navigation {
-        sections: sections("", &[], address),
+        groups: MenuView {
+            item: "",
+            origin: "",
+            is_offered: &|page| is_in_menu(address, page),
+            counts: &[],
+        }
+        .groups(),
         has_search: address.serves("Custody"),
         user: "Your keys".to_owned(),
         ..Navigation::default()
@@ -485,18 +490,6 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_navigation_says_where_one_is() {
-        let counts = [("/approvals", 3)];
-        let sections = sections("/withdrawals/{id}", &counts, &ServerAddress::only(crate::offers));
-        let links =
-            || sections.iter().flat_map(|section| [&section.link].into_iter().chain(&section.tabs));
-        let here: Vec<_> = links().filter(|link| link.is_here).map(|link| link.name).collect();
-        assert_eq!(here, ["Custody", "Withdrawals"]);
-        let approvals = links().find(|link| link.name == "Approvals").unwrap();
-        assert_eq!((approvals.path, approvals.count), ("/approvals", 3));
-    }
 
     #[test]
     fn a_problem_is_shown_as_text() {

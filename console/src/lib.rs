@@ -13,12 +13,14 @@
 //! `docs/internals/add-a-page.md` explains how to add a page. Use `deposits.rs` as a model.
 //!
 //! - [`frame`]: what all pages share, and how an error becomes a page.
+//! - `navigation.rs`: the menu.
 //! - [`escape`]: HTML escaping, which keeps labels from becoming markup.
 //! - [`format`](mod@format): amounts, times and IDs for humans.
 //! - `cells.rs`: how a template shows a projection's row.
 //! - `list.rs`: the filters of lists.
 
 mod address;
+mod alerts;
 mod approval_message;
 mod approvals;
 pub mod assets;
@@ -31,11 +33,11 @@ mod client_statement;
 mod clients;
 mod compliance;
 mod coverage;
-mod day;
 mod decisions;
 mod deposit;
 mod deposits;
 mod destinations;
+mod developers;
 mod drills;
 pub mod escape;
 mod exports;
@@ -45,6 +47,7 @@ mod freezes;
 mod limits;
 mod list;
 mod log;
+mod navigation;
 mod new_wallet;
 mod new_withdrawal;
 mod observers;
@@ -55,14 +58,15 @@ mod policy_change;
 mod policy_text;
 mod queue;
 mod receipts;
+mod reconciliation;
 mod reference;
 mod regulator;
 mod reserves;
 mod screenings;
 mod search;
 mod security;
+mod sessions;
 pub mod sign_in;
-mod sign_ins;
 pub mod site;
 mod stuck;
 mod suspensions;
@@ -82,67 +86,83 @@ use axum::{
 use strongroom_api::rest::Shared;
 
 struct PageRoute {
-    /// The name of the page's section in the main navigation. Empty if the page isn't in the
-    /// navigation.
-    section: &'static str,
-    /// The name of the page's tab within the section, or empty if it has none. A tab links to the
-    /// first page with its name.
+    /// The name of the menu item that the page belongs to. Empty if every address serves it.
+    item: &'static str,
+    /// The name of the page's tab. Empty for a page that users reach from another one.
     tab: &'static str,
     path: &'static str,
     handler: fn() -> MethodRouter<Shared>,
+    /// Whether the page's script keeps it up to date.
+    is_live: bool,
 }
 
 const fn page(
-    section: &'static str,
+    item: &'static str,
     tab: &'static str,
     path: &'static str,
     handler: fn() -> MethodRouter<Shared>,
 ) -> PageRoute {
-    PageRoute { section, tab, path, handler }
+    PageRoute { item, tab, path, handler, is_live: false }
 }
 
-/// All pages, in navigation order.
+impl PageRoute {
+    /// Marks a list or dashboard, which updates itself while the user only watches.
+    const fn live(self) -> Self {
+        Self { is_live: true, ..self }
+    }
+
+    /// Returns the section of the console, which determines the address that serves the page.
+    fn section(&self) -> &'static str {
+        navigation::menu_item(self.item).map_or("", |item| item.section)
+    }
+}
+
+/// All pages. An item's tabs appear in this order.
 static PAGES: &[PageRoute] = &[
-    page("Custody", "Overview", "/", || get(overview::page)),
-    page("Custody", "Withdrawals", "/withdrawals", || get(withdrawals::page)),
-    page("Custody", "Withdrawals", "/withdrawals/new", || get(new_withdrawal::page)),
-    page("Custody", "Withdrawals", "/withdrawals/{id}", || get(withdrawal::page)),
-    page("Custody", "Deposits", "/deposits", || get(deposits::page)),
-    page("Custody", "Deposits", "/deposits/{id}", || get(deposit::page)),
-    page("Custody", "Clients", "/clients", || get(clients::list)),
-    page("Custody", "Clients", "/clients/new", || get(clients::new_client)),
-    page("Custody", "Clients", "/clients/{id}", || get(client::page)),
-    page("Custody", "Clients", "/clients/{id}/statement", || get(client_statement::page)),
-    page("Custody", "Wallets", "/wallets", || get(wallets::list)),
-    page("Custody", "Wallets", "/wallets/new", || get(new_wallet::page)),
-    page("Custody", "Wallets", "/wallets/{id}", || get(wallets::wallet)),
-    page("Custody", "", "/search", || get(search::page)),
-    page("Approvals", "To approve", "/approvals", || get(approvals::list)),
-    page("Approvals", "To approve", "/approvals/bulk", || get(bulk_approval::page)),
-    page("Approvals", "To approve", "/approvals/{proposal}", || get(approvals::proposal)),
-    page("Approvals", "Time locks", "/queue", || get(queue::page)),
+    page("Overview", "Overview", "/", || get(overview::page)).live(),
+    page("Overview", "", "/search", || get(search::page)),
+    page("Transactions", "Withdrawals", "/withdrawals", || get(withdrawals::page)).live(),
+    page("Transactions", "", "/withdrawals/new", || get(new_withdrawal::page)),
+    page("Transactions", "", "/withdrawals/{id}", || get(withdrawal::page)),
+    page("Transactions", "Deposits", "/deposits", || get(deposits::page)).live(),
+    page("Transactions", "", "/deposits/{id}", || get(deposit::page)).live(),
+    page("Approvals", "To approve", "/approvals", || get(approvals::list)).live(),
+    page("Approvals", "", "/approvals/bulk", || get(bulk_approval::page)),
+    page("Approvals", "", "/approvals/{proposal}", || get(approvals::proposal)),
+    page("Approvals", "Time locks", "/queue", || get(queue::page)).live(),
     page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),
-    page("Rules", "Policy", "/policy", || get(policy::page)),
-    page("Rules", "Policy", "/policy/change", || get(policy_change::page)),
-    page("Rules", "Destinations", "/destinations", || get(destinations::page)),
-    page("Rules", "Users", "/users", || get(users::list)),
-    page("Rules", "Users", "/users/{id}", || get(users::user)),
-    page("Rules", "Suspensions", "/suspensions", || get(suspensions::page)),
-    page("Security", "Status", "/security", || get(security::page)),
-    page("Security", "Log", "/security/log", || get(log::page)),
-    page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),
-    page("Security", "Offline sessions", "/security/offline-sessions", || {
+    page("Clients", "Clients", "/clients", || get(clients::list)).live(),
+    page("Clients", "", "/clients/new", || get(clients::new_client)),
+    page("Clients", "", "/clients/{id}", || get(client::page)),
+    page("Clients", "", "/clients/{id}/statement", || get(client_statement::page)),
+    page("Wallets", "Wallets", "/wallets", || get(wallets::list)).live(),
+    page("Wallets", "", "/wallets/new", || get(new_wallet::page)),
+    page("Wallets", "", "/wallets/{id}", || get(wallets::wallet)),
+    page("Wallets", "Reconciliation", "/reconciliation", || get(reconciliation::page)).live(),
+    page("Policy", "Rules", "/policy", || get(policy::page)),
+    page("Policy", "", "/policy/change", || get(policy_change::page)),
+    page("Policy", "Address book", "/destinations", || get(destinations::page)),
+    page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)).live(),
+    page("Compliance", "", "/compliance/client-statuses/new", || get(decisions::status)),
+    page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
+    page("Reports", "Controls", "/compliance", || get(compliance::page)),
+    page("Reports", "", "/compliance/controls/{id}", || get(compliance::control)),
+    page("Reports", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
+    page("Reports", "Exports", "/compliance/reports", || get(exports::page)),
+    page("Reports", "", "/compliance/report", || get(regulator::page)),
+    page("Security", "Events", "/security", || get(security::page)).live(),
+    page("Security", "", "/security/events.csv", || get(security::export)),
+    page("Security", "Keys", "/security/drills", || get(drills::page)),
+    page("Security", "Offline signing", "/security/offline-sessions", || {
         get(offline_sessions::page)
     }),
-    page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
-    page("Compliance", "Controls", "/compliance", || get(compliance::page)),
-    page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),
-    page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)),
-    page("Compliance", "Screenings", "/compliance/client-statuses/new", || get(decisions::status)),
-    page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
-    page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
-    page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),
-    page("Compliance", "Reports", "/compliance/report", || get(regulator::page)),
+    page("Security", "Audit log", "/security/log", || get(log::page)).live(),
+    page("Users", "Users", "/users", || get(users::list)),
+    page("Users", "", "/users/{id}", || get(users::user)),
+    page("Users", "Suspensions", "/suspensions", || get(suspensions::page)),
+    page("Users", "Your sessions", "/sessions", || get(sessions::page)),
+    page("Developers", "Developers", "/developers", || get(developers::page)),
+    page("Developers", "", "/developers/webhooks/{id}", || get(developers::webhook)).live(),
     // All sections link to entries of the log.
     page("", "", "/receipts", || get(receipts::files)),
     page("", "", "/receipts/{position}", || get(receipts::entry)),
@@ -154,7 +174,10 @@ static PAGES: &[PageRoute] = &[
 
 /// Returns the path of every page, in axum's syntax, for tests that visit them all.
 pub fn paths() -> impl Iterator<Item = &'static str> {
-    PAGES.iter().map(|page| page.path).filter(|path| !path.starts_with("/static/"))
+    PAGES
+        .iter()
+        .map(|page| page.path)
+        .filter(|path| !path.starts_with("/static/") && !path.contains('.'))
 }
 
 /// Returns the router for all pages and static files. The caller adds the [`finish_pages`] and

@@ -9,7 +9,7 @@ use strongroom_api::{
     projections::{ENDPOINTS, Endpoint},
     rest::{Problem, encoded, read_query},
 };
-use strongroom_domain::{Asset, Date, Network, Timestamp};
+use strongroom_domain::{Asset, Date, Event, Network, Timestamp};
 use strongroom_projections::{Filter, Kind, Page as RowRange, Projection, Row};
 
 use crate::{
@@ -38,6 +38,10 @@ pub(super) enum ListFilter {
     Asset,
     /// A number of recent days or a month, which is translated to `since` and `until`.
     Period,
+    /// The parameter `actor` of the audit log, chosen by name.
+    Actor,
+    /// The parameter `kind` of the audit log.
+    EventType,
 }
 
 impl ListFilter {
@@ -193,6 +197,47 @@ impl PageContext {
         Ok(Listing { rows: found.rows, filter: markup(&form), is_narrowed, next })
     }
 
+    /// Renders the filter form for a page that reads its rows itself. `export` is the path that
+    /// returns them as CSV, for the same parameters.
+    pub(super) fn filter_form(
+        &self,
+        projection: &'static Projection,
+        filters: &[ListFilter],
+        export: &str,
+    ) -> Result<Markup, ApiError> {
+        let endpoint = endpoint(projection)?;
+        let parameters: Vec<(String, String)> = self.query()?;
+        let fields: Vec<_> =
+            filters.iter().map(|filter| self.field(*filter, endpoint, &parameters)).collect();
+        let filled = fields.iter().filter(|field| !field.value.is_empty());
+        let chosen: Vec<_> =
+            filled.map(|field| (field.name.to_owned(), field.value.clone())).collect();
+        Ok(markup(&FilterForm {
+            fields,
+            hidden: Vec::new(),
+            is_narrowed: !chosen.is_empty(),
+            path: self.uri.path(),
+            csv: format!("{export}?{}", query_text(&chosen)),
+            projection: projection.name,
+        }))
+    }
+
+    /// Returns everyone who can write log entries, including former users whose names are stored.
+    fn actor_choices(&self) -> Vec<Choice> {
+        let mut actors: BTreeSet<_> = self.names.keys().map(|id| format!("user:{id}")).collect();
+        self.state(|state| {
+            let Ok(governance) = state.governance.in_force() else { return };
+            let users = governance.users.keys().chain(governance.service_accounts.keys());
+            actors.extend(users.map(|id| format!("user:{id}")));
+            actors.extend(state.signers.keys().map(|id| format!("signer:{id}")));
+        });
+        let mut choices: Vec<_> =
+            actors.iter().map(|actor| Choice::new(actor, &self.actor(actor))).collect();
+        choices.sort_by_cached_key(|choice| choice.words.to_lowercase());
+        let fixed = [("", "Any actor"), ("worker", "Background jobs"), ("watcher", "Deposit scan")];
+        fixed.into_iter().map(|(value, words)| Choice::new(value, words)).chain(choices).collect()
+    }
+
     fn field(
         &self,
         filter: ListFilter,
@@ -213,6 +258,8 @@ impl PageContext {
             }
             ListFilter::Asset => ("asset", self.asset_choices()),
             ListFilter::Period => ("period", period_choices(self.now)),
+            ListFilter::Actor => ("actor", self.actor_choices()),
+            ListFilter::EventType => ("kind", event_type_choices()),
         };
         Field::new(name, choices, parameters)
     }
@@ -322,6 +369,12 @@ fn column_choices(endpoint: &Endpoint, name: &str, default: Option<&str>) -> Vec
     choices
 }
 
+fn event_type_choices() -> Vec<Choice> {
+    let kinds: BTreeSet<_> = Event::KINDS.iter().copied().flatten().collect();
+    let choices = kinds.into_iter().map(|kind| Choice::new(kind, &words(&kind.replace('.', " "))));
+    [Choice::new("", "Any event")].into_iter().chain(choices).collect()
+}
+
 /// Returns the choices for a period: recent days, and the last twelve months.
 fn period_choices(now: Timestamp) -> Vec<Choice> {
     let days = [("", "Any time"), ("1", "Today"), ("7", "Last 7 days"), ("30", "Last 30 days")];
@@ -340,7 +393,15 @@ fn period_choices(now: Timestamp) -> Vec<Choice> {
 
 /// Returns the first and last day of a period, which is a month (`2026-11`) or a number of days up
 /// to today.
-fn period_bounds(period: &str, now: Timestamp) -> Option<(Date, Date)> {
+pub(super) fn period_bounds(period: &str, now: Timestamp) -> Result<(Date, Date), ApiError> {
+    parse_period(period, now).ok_or_else(|| {
+        ApiError::Malformed(format!(
+            "period can't be `{period}`: use days, or a month like 2026-11"
+        ))
+    })
+}
+
+fn parse_period(period: &str, now: Timestamp) -> Option<(Date, Date)> {
     if let Ok(days) = period.parse::<u64>() {
         let today = Date::from_timestamp(now);
         return Some((today.minus(days.checked_sub(1)?), today));
@@ -360,11 +421,7 @@ fn api_parameters(
     let mut parameters = Vec::new();
     for (name, value) in chosen {
         if name == "period" {
-            let (since, until) = period_bounds(value, now).ok_or_else(|| {
-                ApiError::Malformed(format!(
-                    "period can't be `{value}`: use days, or a month like 2026-11"
-                ))
-            })?;
+            let (since, until) = period_bounds(value, now)?;
             parameters.push(("since".to_owned(), since.to_string()));
             parameters.push(("until".to_owned(), until.to_string()));
         } else if name != "sort" || !["newest", "oldest"].contains(&value.as_str()) {
@@ -380,7 +437,7 @@ fn api_parameters(
     Ok(parameters)
 }
 
-fn query_text(parameters: &[(String, String)]) -> String {
+pub(super) fn query_text(parameters: &[(String, String)]) -> String {
     let pairs =
         parameters.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value)));
     pairs.collect::<Vec<_>>().join("&")

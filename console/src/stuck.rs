@@ -2,10 +2,13 @@
 //! and the dialogs that speed it up or cancel it on chain.
 
 use askama::Template;
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{Amount, Network, ProposalId, governance::Role, proposal::Proposal};
-use strongroom_projections::Row;
+use strongroom_domain::{
+    Amount, Network, ProposalId, State, TransferId, governance::Role, proposal::Proposal,
+    wallet::Funds,
+};
+use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
     escape::{Markup, markup},
@@ -14,9 +17,14 @@ use crate::{
     withdrawal::asset_and_value,
 };
 
-/// The new max fees that the dialog offers, as multiples of the current one.
-const MAX_FEE_FACTORS: [(u128, &str); 2] =
-    [(2, "Twice the max fee"), (5, "Five times the max fee")];
+/// The new max fees that the dialog offers, as percentages of the current one.
+const ABOVE_MAX_FEE: [(u128, &str); 2] =
+    [(200, "Twice the max fee"), (500, "Five times the max fee")];
+/// Those that it offers instead if the required fee is known, as percentages of that.
+const ABOVE_REQUIRED_FEE: [(u128, &str); 2] =
+    [(110, "Enough for the current rate"), (150, "Recommended, in case fees keep rising")];
+/// The most queued withdrawals that are listed.
+const MAX_QUEUED: usize = 10;
 
 /// What the user can do about an unconfirmed transaction.
 pub(super) struct RecoveryActions {
@@ -86,6 +94,8 @@ struct Dialogs<'a> {
     id: &'a str,
     actions: &'a RecoveryActions,
     max_fee: Markup,
+    /// What confirming would cost now, if that exceeds the max fee.
+    required: Option<Markup>,
     higher: Vec<MaxFeeChoice>,
     cancellation: String,
 }
@@ -99,8 +109,10 @@ pub(super) fn dialogs(
     let native_asset = row.read::<Network>("network")?.native_asset();
     let current: Amount = row.read("max_fee")?;
     let shown = |amount| full_amount(&context.tokens, amount, native_asset);
-    let choice = |(factor, title): (u128, &'static str)| {
-        let max_fee = Amount::new(current.units().checked_mul(factor)?);
+    let required = required_fee(row.get("state_reason")).filter(|fee| *fee > current);
+    let (base, steps) = required.map_or((current, ABOVE_MAX_FEE), |fee| (fee, ABOVE_REQUIRED_FEE));
+    let choice = |(percent, title): (u128, &'static str)| {
+        let max_fee = Amount::new(base.units().checked_mul(percent)?.div_ceil(100));
         let value = asset_and_value(context, max_fee, native_asset);
         Some(MaxFeeChoice { title, max_fee, shown: shown(max_fee), value })
     };
@@ -108,13 +120,57 @@ pub(super) fn dialogs(
         id: row.text("transaction"),
         actions,
         max_fee: shown(current),
-        higher: MAX_FEE_FACTORS
-            .into_iter()
-            .filter(|_| actions.can_raise)
-            .filter_map(choice)
-            .collect(),
+        required: required.map(shown),
+        higher: steps.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
         cancellation: json!({ "action": { "cancel_on_chain": {} } }).to_string(),
     }))
+}
+
+/// Returns the fee that the server would have to pay, if a state reason or its cause names one.
+fn required_fee(reason: &Value) -> Option<Amount> {
+    let params = reason.get("params")?;
+    if reason.get("code")? == "plan_above_max_fee" {
+        return params.get("fee")?.get("amount")?.as_str()?.parse().ok();
+    }
+    required_fee(params.get("cause")?)
+}
+
+#[derive(Template)]
+#[template(path = "nonce-queue.html")]
+struct NonceQueue<'a> {
+    context: &'a PageContext,
+    count: usize,
+    rows: Vec<(u64, Row)>,
+}
+
+/// Renders the transfers that have later nonces at the same address, or nothing if there are none.
+pub(super) async fn queue(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
+    // They can be other clients' withdrawals.
+    if !is_unconfirmed(row) || context.caller.clients.is_some() {
+        return Ok(plain(""));
+    }
+    let id = row.read("transaction")?;
+    let later = context.state(|state| later_nonces(state, id)).unwrap_or_default();
+    let mut rows = Vec::new();
+    for (nonce, transfer) in later.iter().take(MAX_QUEUED) {
+        rows.push((*nonce, context.row(&TRANSFERS, transfer).await?));
+    }
+    let queue = NonceQueue { context, count: later.len(), rows };
+    Ok(if later.is_empty() { plain("") } else { markup(&queue) })
+}
+
+fn later_nonces(state: &State, id: TransferId) -> Option<Vec<(u64, TransferId)>> {
+    let wallet = state.transfers.get(&id)?.request()?.intent.wallet;
+    let Funds::Balance(balance) = &state.wallets.get(&wallet)?.active().ok()?.funds else {
+        return None;
+    };
+    let own = balance.reserved.get(&id)?;
+    let own_nonce = own.account_nonce?;
+    let same_address = balance.reserved.iter().filter(|(_, other)| other.from == own.from);
+    let nonces = same_address.filter_map(|(id, other)| Some((other.account_nonce?, *id)));
+    let mut later: Vec<_> = nonces.filter(|(nonce, _)| *nonce > own_nonce).collect();
+    later.sort_unstable();
+    Some(later)
 }
 
 struct AttemptLine {

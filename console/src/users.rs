@@ -6,10 +6,7 @@ use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{
-    application::{
-        ContactView,
-        views::{ServiceAccountView, UserView},
-    },
+    application::{ContactView, views::UserView},
     failure::ApiError,
     rest::{Id, Problem},
 };
@@ -47,7 +44,6 @@ const ROLES: [(Role, &str, &str); 9] = [
 struct UsersPage<'a> {
     context: &'a PageContext,
     users: Vec<UserView>,
-    service_accounts: Vec<ServiceAccountView>,
     auto_approver_count: usize,
     /// The names of the approvers who have no approval key.
     keyless: Vec<Markup>,
@@ -120,6 +116,8 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     if context.may("set_contact") && context.may("read_contacts") {
         leftovers = context.application.contacts(&context.caller).await?;
         leftovers.retain(|contact| users.iter().all(|user| user.user != contact.user));
+        let accounts = &all_users.service_accounts;
+        leftovers.retain(|contact| accounts.iter().all(|own| own.service_account != contact.user));
         leftovers
             .retain(|contact| changes.iter().all(|change| change.user.to_string() != contact.user));
     }
@@ -129,7 +127,6 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
         auto_approver_count: users.iter().filter(|user| user.auto_approver).count(),
         keyless: keyless.map(user_name).collect(),
         users,
-        service_accounts: all_users.service_accounts,
         changes,
         leftovers,
     };
@@ -280,7 +277,7 @@ fn group_names(state: &State) -> BTreeSet<String> {
 }
 
 /// Describes the quorum for changes to users.
-fn quorum(context: &PageContext) -> String {
+pub(super) fn quorum(context: &PageContext) -> String {
     context.state(|state| {
         let Ok(governance) = state.governance.in_force() else { return String::new() };
         let requirements = governance.quorums.users.iter().map(|requirement| {

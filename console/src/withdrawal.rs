@@ -43,6 +43,8 @@ struct Withdrawal<'a> {
     actions: RecoveryActions,
     dialogs: Markup,
     attempts: Markup,
+    /// The withdrawals that wait for this one's nonce.
+    queue: Markup,
 }
 
 /// A step of a withdrawal's timeline, for `steps.html`.
@@ -159,6 +161,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let item = application.item(caller, &TRANSFERS, details, id.to_string()).await?;
     let item = Row::from_json(&item);
     let row = Row::from_json(item.get("transaction"));
+    let queue = stuck::queue(&context, &row).await?;
     let timeline = Timeline {
         item: &item,
         row: &row,
@@ -180,6 +183,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         can_stop: row.text("state") == "approved" && context.is_officer(),
         dialogs: stuck::dialogs(&context, &row, &actions)?,
         attempts: stuck::attempts(&context, &row, item.rows("attempts"))?,
+        queue,
         actions,
         can_cancel: is_early && row.text("initiator") == context.me(),
     };

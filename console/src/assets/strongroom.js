@@ -2,6 +2,7 @@
 // shows, and makes no decisions.
 
 import { explain, make, makeApprovalKey, makeInvitation, prove, word } from "./passkey.js";
+import { keepUpToDate } from "./live.js";
 import { check } from "./receipt.js";
 import { Refused, act, ask, csv, me, plain, record } from "./server.js";
 import { checked, checkedBulk } from "./approval-message.js";
@@ -50,6 +51,14 @@ async function submit(event, words, work) {
 }
 
 const on = (form, words, work) => form?.addEventListener("submit", (event) => submit(event, words, work));
+
+/// Handles clicks on all elements that match, including those that a live update adds later.
+function onClick(selector, handle) {
+  document.addEventListener("click", (event) => {
+    const element = event.target.closest(selector);
+    if (element) handle(element, event);
+  });
+}
 
 /// Runs `work`. If the server requires a step-up, performs one and runs `work` again.
 async function surely(work) {
@@ -280,6 +289,7 @@ function baseUnits(text, decimals) {
 
 function fieldValue(field) {
   if ("json" in field.dataset) return JSON.parse(field.value);
+  if ("list" in field.dataset) return field.value.split(",").map((item) => item.trim()).filter(Boolean);
   if ("decimals" in field.dataset) return baseUnits(field.value, Number(field.dataset.decimals));
   return field.list ? chosen(field) : field.value;
 }
@@ -312,6 +322,15 @@ function fill(path, values) {
   });
 }
 
+/// Shows a secret that the server returns only once. The page reloads when its dialog closes.
+function showSecret(form, title, secret) {
+  form.querySelector("[type=submit]").hidden = true;
+  const code = Object.assign(document.createElement("code"), { id: "secret", textContent: secret });
+  const copy = Object.assign(document.createElement("button"), { type: "button", className: "copy", textContent: "Copy" });
+  say(`${title} is shown only now: `, "good").append(code, " ", copy);
+  form.closest("dialog").addEventListener("close", () => location.reload());
+}
+
 /// Submits forms to the API, directly or as proposals. `docs/internals/add-a-page.md` describes their
 /// attributes.
 function sending() {
@@ -323,20 +342,30 @@ function sending() {
     const form = event.target;
     if (!form.matches("[data-path], [data-kind]")) return;
     submit(event, "Sending …", async () => {
-      const { kind, question, path, method = "POST", body, key, next, done } = form.dataset;
+      const { kind, question, path, method = "POST", body, key, next, done, names, secret } = form.dataset;
       if (!keys.has(form)) keys.set(form, key ?? crypto.randomUUID());
       const fields = addFields(JSON.parse(question ?? body ?? "{}"), form, event.submitter);
       const route = kind ? "/api/v1/approvals" : fill(path, fields);
       const request = kind ? { subject: { [kind]: fields } } : fields;
       const headers = { "Idempotency-Key": keys.get(form) };
       const response = await surely(() => act(method, route, method === "DELETE" ? undefined : request, headers));
+      if (names) await nameInvited(response.id, { name: document.getElementById(names).value.trim() });
+      if (secret) {
+        showSecret(form, secret, response.secret);
+        return;
+      }
       if (done) {
         for (const button of form.querySelectorAll("button:not([type=button])")) button.disabled = !("repeatable" in form.dataset);
         say(done, "good");
         return;
       }
       const page = next ?? (kind ? "/approvals/{id}" : response?.to);
-      location.assign(page ? fill(page, response) : location.pathname + location.search);
+      const url = new URL(page ? fill(page, response) : location.pathname + location.search, location);
+      // With a fragment in the address bar, going to the same page would only scroll.
+      if (url.pathname + url.search === location.pathname + location.search && !url.hash) {
+        history.replaceState(null, "", url);
+        location.reload();
+      } else location.assign(url);
     });
   });
 }
@@ -368,11 +397,10 @@ function wall() {
   }, 30000);
 }
 
-/// Shows a notice when the log has newer entries. The page itself changes only at the user's
-/// request.
+/// Shows a notice when the log has newer entries, on a page that doesn't update itself.
 function newer() {
   const place = $(".foot [data-entry]");
-  if (!place) return;
+  if (!place || $("main[data-updates]")) return;
   const look = async () => {
     if (document.hidden || place.textContent) return;
     // Omit the session cookie, because polling would keep the session alive.
@@ -410,22 +438,19 @@ function freezing() {
   const renew = () => {
     key = crypto.randomUUID();
   };
-  for (const button of $$("[data-open=freeze]")) {
-    button.addEventListener("click", () => {
-      const { what = "everything", wallet = "", client = "" } = button.dataset;
-      form.elements.what.value = what;
-      for (const [name, id] of Object.entries({ wallet, client })) {
-        const field = form.elements[name];
-        field.value = [...field.list.options].find((option) => option.dataset.id === id)?.value ?? id;
-      }
-      press.hidden = false;
-      renew();
-      dialog.showModal();
-      say("");
-    });
-  }
+  onClick("[data-open=freeze]", (button) => {
+    const { what = "everything", wallet = "", client = "" } = button.dataset;
+    form.elements.what.value = what;
+    for (const [name, id] of Object.entries({ wallet, client })) {
+      const field = form.elements[name];
+      field.value = [...field.list.options].find((option) => option.dataset.id === id)?.value ?? id;
+    }
+    press.hidden = false;
+    renew();
+    dialog.showModal();
+    say("");
+  });
   form.addEventListener("input", renew);
-  dialog.querySelector("[data-close]").addEventListener("click", () => dialog.close());
   on(form, "Freezing …", async ({ what, reason }) => {
     const target = what === "everything" ? null : await freezable(form.elements[what]);
     const scope = target ? { [what]: target.id } : what;
@@ -437,19 +462,21 @@ function freezing() {
 
 /// Sets up the other dialogs: a button with `data-dialog="id"` opens one, and so does a link to `#id`.
 function dialogs() {
-  for (const dialog of $$("main dialog")) {
-    const open = () => {
-      dialog.showModal();
-      say("");
-    };
-    for (const button of $$(`[data-dialog="${dialog.id}"]`)) button.addEventListener("click", open);
-    dialog.querySelector("[data-close]").addEventListener("click", () => dialog.close());
-    if (location.hash === `#${dialog.id}`) {
-      // Otherwise the page wouldn't reload after the form is sent, because only its fragment changes.
-      history.replaceState(null, "", location.pathname + location.search);
-      open();
-    }
-  }
+  const open = (id) => {
+    const dialog = document.getElementById(id);
+    if (!dialog?.matches("main dialog")) return false;
+    dialog.showModal();
+    say("");
+    return true;
+  };
+  const openLinked = () => {
+    // Otherwise the page wouldn't reload after the form is sent, because only its fragment changes.
+    if (open(location.hash.slice(1))) history.replaceState(null, "", location.pathname + location.search);
+  };
+  onClick("[data-dialog]", (button) => open(button.dataset.dialog));
+  onClick("dialog [data-close]", (button) => button.closest("dialog").close());
+  addEventListener("hashchange", openLinked);
+  openLinked();
 }
 
 /// Creates a list item styled as a state.
@@ -517,9 +544,10 @@ document.addEventListener("click", async ({ target }) => {
 });
 
 // Pages show times in UTC. The tooltip adds the local time.
-for (const time of $$("time[title]")) {
-  time.title += `\n${new Date(time.dateTime).toLocaleString([], { dateStyle: "medium", timeStyle: "long" })}`;
-}
+document.addEventListener("mouseover", ({ target }) => {
+  if (!target.matches("time[title]") || target.title.includes("\n")) return;
+  target.title += `\n${new Date(target.dateTime).toLocaleString([], { dateStyle: "medium", timeStyle: "long" })}`;
+});
 
 // "/" focuses the search field.
 document.addEventListener("keydown", (event) => {
@@ -571,30 +599,28 @@ for (const form of $$("form[data-live]")) {
   for (const kind of ["input", "change"]) form.addEventListener(kind, changed);
 }
 
-for (const button of $$("[data-print]")) button.addEventListener("click", () => print());
+onClick("[data-print]", () => print());
 
 /// Downloads all pages of a projection as one CSV file.
-for (const link of $$("a[data-csv]")) {
-  link.addEventListener("click", async (event) => {
-    event.preventDefault();
-    if (link.ariaBusy === "true") return;
-    link.ariaBusy = "true";
-    link.parentElement.after(result);
-    say("Downloading …");
-    try {
-      // Reading a text drops its byte order mark, without which Excel doesn't take it for UTF-8.
-      const file = new Blob(["\ufeff", ...(await csv(link.href))], { type: "text/csv" });
-      const save = Object.assign(document.createElement("a"), { href: URL.createObjectURL(file), download: link.dataset.csv });
-      save.click();
-      setTimeout(() => URL.revokeObjectURL(save.href), 60000);
-      say("");
-    } catch (error) {
-      complain(error);
-    } finally {
-      link.ariaBusy = null;
-    }
-  });
-}
+onClick("a[data-csv]", async (link, event) => {
+  event.preventDefault();
+  if (link.ariaBusy === "true") return;
+  link.ariaBusy = "true";
+  link.parentElement.after(result);
+  say("Downloading …");
+  try {
+    // Reading a text drops its byte order mark, without which Excel doesn't take it for UTF-8.
+    const file = new Blob(["\ufeff", ...(await csv(link.href))], { type: "text/csv" });
+    const save = Object.assign(document.createElement("a"), { href: URL.createObjectURL(file), download: link.dataset.csv });
+    save.click();
+    setTimeout(() => URL.revokeObjectURL(save.href), 60000);
+    say("");
+  } catch (error) {
+    complain(error);
+  } finally {
+    link.ariaBusy = null;
+  }
+});
 
 // Count down by the server's clock, not this device's.
 const made = Date.parse($("footer time")?.dateTime ?? new Date().toISOString()), opened = Date.now();
@@ -608,8 +634,9 @@ function left() {
   }
 }
 
-for (const start of [signIn, enroll, approval, bulkApproval, passkey, inviting, credentials, sending, freezing, dialogs, scanning, wall, newer, verifying]) start();
-if ($("time[data-left]")) setInterval(left, 1000);
+for (const start of [signIn, enroll, approval, bulkApproval, passkey, inviting, credentials, sending, freezing, dialogs, scanning, wall, keepUpToDate, newer, verifying]) start();
+setInterval(left, 1000);
 // A phone has no room for all tabs, so this scrolls to the current one.
-const currentTab = $(".places [aria-current]");
-if (currentTab) currentTab.closest("ul").scrollLeft = currentTab.offsetLeft - (innerWidth - currentTab.offsetWidth) / 2;
+for (const current of $$(".places [aria-current], .tabs [aria-current]")) {
+  current.closest("ul, nav").scrollLeft = current.offsetLeft - (innerWidth - current.offsetWidth) / 2;
+}

@@ -45,12 +45,12 @@ async fn the_first_line_says_whether_withdrawals_work() {
     let (status, page) = read(&eve, "/security").await;
     assert_eq!(status, 200);
     assert!(page.contains("All withdrawals are stopped.") && page.contains("Offline"), "{page}");
-    for path in ["log", "log?stream=freezes&after=9", "sign-ins", "drills"] {
+    for path in ["log", "log?stream=freezes&period=7", "events.csv", "drills"] {
         let (status, page) = read(&eve, &format!("/security/{path}")).await;
         assert_eq!(status, 200, "{page}");
     }
-    let (status, page) = read(&ian, "/security/sign-ins").await;
-    assert!(status == 403 && page.contains("No access"), "{status} {page}");
+    let (status, page) = read(&ian, "/security").await;
+    assert!(status == 200 && !page.contains("Failed authentications"), "{status} {page}");
     server.stop().await;
 }
 

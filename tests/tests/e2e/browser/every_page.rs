@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, text};
 
 use super::approving::ONE_ALGORITHM;
 use super::{NETWORK, ODD_AMOUNT, add_many_clients};
@@ -15,6 +15,7 @@ use super::{NETWORK, ODD_AMOUNT, add_many_clients};
 #[test]
 fn every_page_is_accessible_and_shows_labels_as_text() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    strongroom.restart_server(|stopped| stopped.server.allow_local_webhooks());
     let desk = &strongroom.desk;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).with_amount(ODD_AMOUNT);
     add_many_clients(&strongroom);
@@ -32,6 +33,9 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     let refused = desk.initiator().post("/transactions", &desk.request(&stranger));
     assert_eq!(refused.refused(), "destination_allowlist");
     let (transfer, proposal) = desk.request_withdrawal(&payment);
+
+    let endpoint = json!({ "url": "http://127.0.0.1:9/hooks", "events": ["approval.updated"] });
+    let endpoint = text(&desk.initiator().post("/webhook-endpoints", &endpoint).ok(), "id");
 
     let user = &desk.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];
@@ -58,6 +62,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         "/approvals/{proposal}" => format!("/approvals/{proposal}"),
         "/users/{id}" => format!("/users/{user}"),
         "/compliance/controls/{id}" => "/compliance/controls/transfers-are-cleared".to_owned(),
+        "/developers/webhooks/{id}" => format!("/developers/webhooks/{endpoint}"),
         "/receipts/{position}" => "/receipts/1".to_owned(),
         _ => {
             assert!(!path.contains('{'), "{path} needs an example here");

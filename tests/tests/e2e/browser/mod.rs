@@ -2,6 +2,7 @@
 //! signers and nodes. A test fails if the browser logs an unexpected error.
 
 mod addresses;
+mod alerts;
 mod approver_at_night;
 mod approving;
 mod auditing;
@@ -10,6 +11,7 @@ mod calls;
 mod clients;
 mod compliance;
 mod custody;
+mod developers;
 mod every_page;
 mod frame;
 mod mirror;

@@ -21,7 +21,7 @@ use super::officer::lock;
 /// Pages of an institution where nothing has happened.
 const QUIET: [(&str, &str); 4] = [
     ("/security/log", "The log has"),
-    ("/security/sign-ins", "You are signed in once."),
+    ("/sessions", "You are signed in once."),
     ("/security/offline-sessions", "Nothing waits for an offline session"),
     ("/security/drills", "No recovery drill is overdue."),
 ];
@@ -71,7 +71,7 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     strongroom.desk.approve(&text(&proposals["data"][0], "id"));
     strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&strongroom, &browser, "/security", "Withdrawals work.");
-    browser.await_text(".steps", "All withdrawals: a quorum lifted the freeze");
+    browser.await_text("section[aria-labelledby='events']", "Freeze lifted");
     assert!(browser.find("#frozen").is_none());
     browser.close(&[]);
     strongroom.signers[0].start();
@@ -156,7 +156,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     desk.initiator().wait("/alerts", TIMEOUT, is_told);
     read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
     browser.await_text("section[aria-labelledby='alerts']", "You: Propose to lift the freeze");
-    browser.tab_to(&format!("#alerts + table a[href='/withdrawals/{transfer}']"));
+    browser.tab_to(&format!(".alerts a[href='/withdrawals/{transfer}']"));
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 
@@ -168,10 +168,9 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     browser.await_text("main table", "004417");
     browser.assert_fits();
 
-    // Only officers, auditors and administrators see what was refused.
-    browser.goto(&strongroom.server.page("/security/sign-ins"));
-    browser.await_text("h1", "No access");
-    browser.assert_fits();
-    browser.close(&["403"]);
+    // Only officers, auditors and administrators see IP addresses.
+    browser.goto(&strongroom.server.page("/security?category=authentication"));
+    assert!(!browser.await_text("main", "No events match").contains("127.0.0.1"));
+    browser.close(&[]);
     strongroom.audit_and_stop();
 }

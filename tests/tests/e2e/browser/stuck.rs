@@ -71,7 +71,8 @@ fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
     browser.goto(&strongroom.server.page("/no-such-page"));
     browser.await_text("h1", "Page not found");
     browser.click_on("Security");
-    browser.click_on("Quarantine signer-2");
+    browser.click_on("Quarantine signer…");
+    browser.choose("Signer", "signer-2");
     browser.fill("Why you distrust it", "Its host was breached");
     browser.assert_accessible();
     browser.click_on("Quarantine this signer");

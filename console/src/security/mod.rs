@@ -1,28 +1,43 @@
-//! `/security`: whether withdrawals are working, what is wrong, and who can fix it. While the
-//! projections lag behind the log, the page shows the in-memory state, so that users can still
-//! freeze.
+//! `/security`, the security monitor: open alerts, what is stopped, and who did or tried what. While
+//! the projections lag behind the log, the page shows the in-memory state, so that users can still
+//! freeze, quarantine and suspend.
+
+mod describe;
+mod events;
+mod figures;
+
+pub(super) use events::export;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
+use serde::Deserialize;
 use strongroom_api::{
-    application::views::{self, Interruption},
+    access::Threat,
+    application::{
+        ApiTokenView,
+        views::{self, Interruption},
+    },
     failure::ApiError,
     rest::Problem,
 };
-use strongroom_commands::{signers::SignerStats, transfer::Transfers, worker::Job as _};
-use strongroom_domain::{SignerId, Timestamp, labels::LabelTarget};
+use strongroom_commands::signers::SignerStats;
+use strongroom_domain::{SignerId, Timestamp};
 use strongroom_projections::{FREEZES, Filter, Projection, REFUSALS, Row, SIGNERS};
-use uuid::Uuid;
 
+use self::{
+    events::EventPage,
+    figures::{Failures, Tile},
+};
 use crate::{
+    alerts::alert_list,
     approvals::approval_count,
     cells,
-    day::{DAY_S, DayEvent, day},
     escape::Markup,
-    format::{self, Tone, short_id, state_as, words},
+    format::{self, Tone, short_id, state_as},
     frame::{Page, PageContext},
     freezes::{OfficerFreezes, Stopped, by_officer, open_proposal, stopped},
+    list::Choice,
 };
 
 #[derive(Template)]
@@ -38,17 +53,36 @@ struct Security<'a> {
     officer_freezes: Vec<OfficerFreezes>,
     /// The latest refusal by a signer, if it is less than a day old.
     refusal: Option<&'a Row>,
-    alerts: Vec<views::Alert>,
-    /// `None` while the projections are behind the log.
-    events: Option<Vec<DayEvent>>,
+    alert_count: usize,
+    tiles: Vec<Tile>,
+    /// `None` if the user may not read the authentication log.
+    failures: Option<Failures>,
+    /// The commands and requests that were refused since the server started.
+    refused: Option<views::Failures>,
+    filter: Markup,
+    events: EventPage,
     /// Empty while the projections are behind the log.
     signers: &'a [Row],
     in_use: Vec<&'a Row>,
     figures: BTreeMap<SignerId, SignerStats>,
     /// The newest checkpoint.
     log: Option<views::Checkpoint>,
+    quarantinable: Vec<Choice>,
+    suspendable: Vec<Choice>,
+    /// The tokens that an alert offers to revoke.
+    leaked_tokens: Vec<ApiTokenView>,
+    chosen: Preselection,
 }
 
+/// The IDs that an alert's link preselects in the dialogs.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Preselection {
+    signer: String,
+    user: String,
+}
+
+const DAY_S: u64 = 24 * 60 * 60;
 /// The most rows of each projection that are read.
 const MAX_ROWS: u32 = 100;
 /// The most names in the page's headline.
@@ -59,7 +93,6 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let refusals = readable_rows(&context, &REFUSALS, Filter::default()).await?;
     let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in_force")).await?;
     let signers = signers(&context).await?;
-    let events = day(&context, &refusals, &signers).await?;
     let interruptions = application.interruptions(&context.presenter);
     let is_recent = |row: &&Row| {
         row.read::<Timestamp>("refused_at").is_ok_and(|at| context.now < at.plus_seconds(DAY_S))
@@ -72,14 +105,68 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         stopped: stopped(&context, &freezes, &signers).await?,
         officer_freezes: by_officer(&freezes),
         refusal: refusals.first().filter(is_recent),
-        alerts: application.alerts(&context.presenter),
-        events: context.behind.is_none().then_some(events),
+        alert_count: application.alert_count(),
+        tiles: figures::tiles(&context).await?,
+        failures: figures::failures(&context).await?,
+        refused: context.may("read_failures").then(|| application.failures()),
+        filter: events::filter_form(&context)?,
+        events: events::page(&context).await?,
         signers: &signers,
         in_use: signers.iter().filter(|row| row.get("retired") != true).collect(),
         figures: application.signer_figures(),
         log: application.checkpoint_view(&context.presenter).ok(),
+        quarantinable: quarantinable(&context),
+        suspendable: suspendable(&context),
+        leaked_tokens: leaked_tokens(&context).await?,
+        chosen: context.query()?,
     };
     context.page("Security", &page)
+}
+
+/// Returns the signers that the user can quarantine.
+fn quarantinable(context: &PageContext) -> Vec<Choice> {
+    let ids: Vec<_> = context.state(|state| {
+        let enrolled =
+            state.governance.in_force().into_iter().flat_map(|rules| rules.signers.keys());
+        let is_trusted = |id: &&SignerId| {
+            state.signers.get(id).is_some_and(|signer| signer.quarantine.is_none())
+        };
+        enrolled.filter(is_trusted).map(ToString::to_string).collect()
+    });
+    let name = |id: &str| context.actor(&format!("signer:{id}"));
+    choices(&ids, context.may("quarantine_signer"), name)
+}
+
+/// Returns the other users and the service accounts that the user can suspend.
+fn suspendable(context: &PageContext) -> Vec<Choice> {
+    let ids: Vec<_> = context.state(|state| {
+        let Ok(governance) = state.governance.in_force() else { return Vec::new() };
+        let ids = governance.users.keys().chain(governance.service_accounts.keys());
+        let others = ids.filter(|id| **id != context.caller.user);
+        others
+            .filter(|id| governance.suspensions.get(**id).is_none())
+            .map(ToString::to_string)
+            .collect()
+    });
+    choices(&ids, context.may("suspend_user"), |id| context.name(id))
+}
+
+/// Names can be alike, so each is followed by the end of its ID.
+fn choices(ids: &[String], is_allowed: bool, name: impl Fn(&str) -> String) -> Vec<Choice> {
+    let choice = |id: &String| Choice::new(id, &format!("{} (…{})", name(id), short_id(id)));
+    let mut choices: Vec<_> = ids.iter().filter(|_| is_allowed).map(choice).collect();
+    choices.sort_by_cached_key(|choice| choice.words.to_lowercase());
+    choices
+}
+
+async fn leaked_tokens(context: &PageContext) -> Result<Vec<ApiTokenView>, ApiError> {
+    let threats = context.application.authentication_log()?.threats();
+    if threats.is_empty() || !context.may("revoke_api_token") {
+        return Ok(Vec::new());
+    }
+    let mut tokens = context.application.api_tokens(&context.caller).await?;
+    tokens.retain(|token| threats.contains_key(&Threat::LeakedToken(token.id.clone())));
+    Ok(tokens)
 }
 
 /// Reads the newest rows, or none if the user may not read them or the projections lag.
@@ -136,47 +223,6 @@ fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec
         })
     });
     interruptions
-}
-
-/// Names an alert's background job and the item that is waiting.
-fn alert_subject(context: &PageContext, alert: &views::Alert) -> String {
-    let subject = readable_subject(&alert.subject, |id| context.label(LabelTarget::Signer(id)));
-    format!("{}: {subject}", words(&alert.job))
-}
-
-/// Returns `You`, or the role that can resolve the alert.
-fn alert_owner(context: &PageContext, alert: &views::Alert) -> String {
-    let is_mine = context.caller.roles.iter().any(|role| role.name() == alert.role);
-    if is_mine { "You".to_owned() } else { words(&alert.role) }
-}
-
-fn is_about_transfer(alert: &views::Alert) -> bool {
-    alert.job == Transfers::NAME && Uuid::parse_str(&alert.subject).is_ok()
-}
-
-/// Returns whether the alert's transfer has an attempt that the user can speed up or cancel.
-fn is_stuck(context: &PageContext, alert: &views::Alert) -> bool {
-    let Ok(id) = alert.subject.parse() else { return false };
-    context.may("speed_up_transfer")
-        && context.state(|state| {
-            state.transfers.get(&id).is_some_and(|transfer| transfer.attempts().is_some())
-        })
-}
-
-fn can_quarantine(context: &PageContext, signer: &Row) -> bool {
-    context.may("quarantine_signer") && signer.get("quarantined_by").is_null()
-}
-
-/// Replaces each ID with its signer's label, or shortens it. Nothing is dropped, because two alerts
-/// about one signer may differ only in a key's ID.
-fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<String>) -> String {
-    let mut text = subject.to_owned();
-    for word in subject.split([' ', ',', '/']) {
-        let Ok(id) = Uuid::parse_str(word) else { continue };
-        let name = signer_label(SignerId(id)).unwrap_or_else(|| format!("…{}", short_id(word)));
-        text = text.replace(word, &name);
-    }
-    text
 }
 
 /// Describes a signer's version and free disk space. Returns `None` if it isn't connected.
@@ -236,20 +282,4 @@ fn responding_witnesses(newest: &views::Checkpoint, signers: &[Row]) -> Vec<Stri
         .filter(responds)
         .map(|witness| witness_name(witness, signers))
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn alerts_about_two_keys_of_one_signer_differ() {
-        let signer = SignerId(Uuid::from_u128(1));
-        let subject = |key: u128| {
-            let subject = format!("{signer} {}", Uuid::from_u128(key));
-            readable_subject(&subject, |id| (id == signer).then(|| "Zurich 1".to_owned()))
-        };
-        assert_eq!(subject(2), "Zurich 1 …00000002");
-        assert_eq!(subject(3), "Zurich 1 …00000003");
-    }
 }

@@ -1,0 +1,241 @@
+//! The list of open alerts, each with the actions that resolve it.
+//!
+//! An alert's actions follow from the objects that it mentions, so a new kind of alert about a
+//! wallet, signer or user gets them without a change here.
+
+use askama::Template;
+use serde_json::Value;
+use strongroom_api::{application::views::Alert, rest::encoded, sign_in::AuthenticationMonitor};
+use strongroom_commands::worker::Job as _;
+use strongroom_domain::{
+    AccountId, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId, UserId,
+    WalletId, labels::LabelTarget, transfer::Transfer,
+};
+use uuid::Uuid;
+
+use crate::{
+    escape::{Markup, markup},
+    format::{capitalized, short_id, words},
+    frame::PageContext,
+};
+
+/// The most buttons beside one alert.
+const MAX_ACTIONS: usize = 3;
+
+/// The page that shows the state of a job, for its alerts that mention no object: the job's name,
+/// the button's label and the page's path.
+const JOB_PAGES: &[(&str, &str, &str)] = &[
+    ("authentication", "View events", "/security?category=authentication#events"),
+    ("blocks", "View node", "/reconciliation#networks"),
+    ("checkpoints", "View witnesses", "/security#witnesses"),
+    ("mail", "View users", "/users"),
+    ("mempool", "View node", "/reconciliation#networks"),
+    ("missing_nodes", "View node", "/reconciliation#networks"),
+    ("prices", "View assets", "/policy/assets"),
+    ("reconciliation", "View reconciliation", "/reconciliation#networks"),
+    ("rejections", "View rejected requests", "/approvals?state=rejected"),
+    ("reserves", "View proof of reserves", "/compliance/reserves"),
+    ("screenings", "View screenings", "/compliance/screenings"),
+    ("signers", "View signers", "/security#signers"),
+    ("transfers", "View withdrawals", "/withdrawals"),
+    ("webhooks", "View webhooks", "/developers#webhooks"),
+];
+
+/// A button that leads to the page or dialog where the user acts on an alert.
+#[derive(PartialEq, Eq, Debug)]
+struct AlertAction {
+    label: &'static str,
+    url: String,
+    /// The operation without which the button is hidden.
+    needs: &'static str,
+}
+
+const fn action(label: &'static str, url: String, needs: &'static str) -> AlertAction {
+    AlertAction { label, url, needs }
+}
+
+#[derive(Template)]
+#[template(path = "alerts.html")]
+struct AlertList<'a> {
+    context: &'a PageContext,
+    title: &'a str,
+    alerts: Vec<Alert>,
+}
+
+/// Renders the open alerts, or nothing if there are none or the user may not read them.
+pub(super) fn alert_list(context: &PageContext, title: &str) -> Markup {
+    let mut alerts = Vec::new();
+    if context.may("read_alerts") {
+        alerts = context.application.alerts(&context.presenter);
+    }
+    markup(&AlertList { context, title, alerts })
+}
+
+/// Returns what is wrong, as a sentence. An alert's message ends with its next step, which the list
+/// shows separately.
+fn headline(alert: &Alert) -> String {
+    capitalized(&alert.unverified.reason.message)
+}
+
+/// Names an alert's background job and the item that is waiting.
+fn subject(context: &PageContext, alert: &Alert) -> String {
+    let name = |id| {
+        let wallet = || context.label(LabelTarget::Wallet(WalletId(id)));
+        let signer = context.label(LabelTarget::Signer(SignerId(id)));
+        let user = || context.names.get(&UserId(id)).map(ToString::to_string);
+        signer.or_else(user).or_else(|| wallet().filter(|_| context.may("read_wallets")))
+    };
+    format!("{}: {}", words(&alert.job), readable_subject(&alert.subject, name))
+}
+
+/// Replaces each ID with its name, or shortens it. Nothing is dropped, because two alerts about one
+/// signer may differ only in a key's ID.
+fn readable_subject(subject: &str, name: impl Fn(Uuid) -> Option<String>) -> String {
+    let readable = |piece: &str| {
+        let word = piece.trim_end_matches(SEPARATORS);
+        let Ok(id) = Uuid::parse_str(word) else { return piece.to_owned() };
+        piece.replace(word, &name(id).unwrap_or_else(|| format!("…{}", short_id(word))))
+    };
+    subject.split_inclusive(SEPARATORS).map(readable).collect()
+}
+
+/// The characters between the words of a subject.
+const SEPARATORS: [char; 3] = [' ', ',', '/'];
+
+/// Returns `You`, or the role that can resolve the alert.
+fn owner(context: &PageContext, alert: &Alert) -> String {
+    let is_mine = context.caller.roles.iter().any(|role| role.name() == alert.role);
+    if is_mine { "You".to_owned() } else { words(&alert.role) }
+}
+
+fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {
+    alert.job == AuthenticationMonitor::NAME && context.may("acknowledge_alert")
+}
+
+fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
+    let mut actions = Vec::new();
+    if alert.job == AuthenticationMonitor::NAME
+        && let Some(token) = alert.subject.strip_prefix("token ")
+    {
+        let url = format!("/security#revoke-{}", encoded(token));
+        actions.push(action("Revoke token…", url, "revoke_api_token"));
+    }
+    for id in mentioned_ids(alert) {
+        actions.extend(context.state(|state| object_actions(state, alert, id)));
+    }
+    actions.retain(|action| context.may(action.needs));
+    if actions.is_empty() || alert.job == AuthenticationMonitor::NAME {
+        let pages =
+            JOB_PAGES.iter().filter(|(job, _, url)| *job == alert.job && context.may_open(url));
+        actions.extend(pages.map(|(_, label, url)| action(label, (*url).to_owned(), "")));
+    }
+    let mut labels = Vec::new();
+    actions.retain(|action| {
+        !labels.contains(&action.label) && {
+            labels.push(action.label);
+            true
+        }
+    });
+    actions.truncate(MAX_ACTIONS);
+    actions
+}
+
+/// Returns the IDs in an alert's subject, followed by those among its reason's parameters.
+fn mentioned_ids(alert: &Alert) -> Vec<Uuid> {
+    let mut ids: Vec<Uuid> =
+        alert.subject.split(SEPARATORS).filter_map(|word| word.parse().ok()).collect();
+    // Any other text in a reason can come from an attacker, who must not choose whom the buttons name.
+    let names = ["wallet", "signer", "user", "owner", "approver"];
+    let params = names.iter().filter_map(|name| alert.unverified.reason.params.get(*name));
+    ids.extend(params.filter_map(Value::as_str).filter_map(|text| text.parse::<Uuid>().ok()));
+    ids
+}
+
+/// Returns the actions on the object with this ID, most useful first.
+fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
+    if let Some(transfer) = state.transfers.get(&TransferId(id)) {
+        return transfer_actions(transfer, id);
+    }
+    if state.reconciliation.get(DiscrepancyId(id)).is_some() {
+        let url = format!("/reconciliation#discrepancy-{id}");
+        return vec![action("Investigate", url, "read_discrepancies")];
+    }
+    if state.wallets.contains_key(&WalletId(id)) {
+        return wallet_actions(state, alert, WalletId(id));
+    }
+    if let Some(signer) = state.signers.get(&SignerId(id)) {
+        let view = action("View keys", "/security/keys".to_owned(), "read_keys");
+        let url = format!("/security?signer={id}#quarantine");
+        let quarantine =
+            signer.quarantine.is_none().then(|| action("Quarantine…", url, "quarantine_signer"));
+        return [view].into_iter().chain(quarantine).collect();
+    }
+    if state.keys.contains_key(&KeyId(id)) {
+        return vec![action("View key", format!("/security/keys/{id}"), "read_key")];
+    }
+    if state.deposits.contains_key(&DepositId(id)) {
+        return vec![action("Review deposit", format!("/deposits/{id}"), "read_deposits")];
+    }
+    if let Some(Ok(account)) = state.accounts.get(&AccountId(id)).map(|account| account.active()) {
+        return vec![action("View client", format!("/clients/{}", account.client), "read_account")];
+    }
+    if state.freezes.get(FreezeId(id)).is_some() {
+        return vec![action("View freezes", "/security#frozen".to_owned(), "read_freezes")];
+    }
+    user_actions(state, UserId(id))
+}
+
+fn transfer_actions(transfer: &Transfer, id: Uuid) -> Vec<AlertAction> {
+    let page = |fragment| format!("/withdrawals/{id}{fragment}");
+    let mut actions = Vec::new();
+    if transfer.attempts().is_some() {
+        actions.push(action("Speed up…", page("#speed-up"), "speed_up_transfer"));
+        actions.push(action("Cancel…", page("#cancel"), "propose_recovery_action"));
+    }
+    actions.push(action("View", page(""), "read_transfer"));
+    actions
+}
+
+fn wallet_actions(_state: &State, _alert: &Alert, wallet: WalletId) -> Vec<AlertAction> {
+    vec![action("View wallet", format!("/wallets/{wallet}"), "read_wallet")]
+}
+
+fn user_actions(state: &State, user: UserId) -> Vec<AlertAction> {
+    let Ok(governance) = state.governance.in_force() else { return Vec::new() };
+    let is_user = governance.users.contains_key(&user);
+    if governance.suspensions.get(user).is_some() {
+        return vec![action("Review suspension", "/suspensions".to_owned(), "read_suspensions")];
+    }
+    let mut actions = Vec::new();
+    if is_user || governance.service_accounts.contains_key(&user) {
+        actions.push(action("Suspend…", format!("/security?user={user}#suspend"), "suspend_user"));
+    }
+    if is_user {
+        actions.push(action("View user", format!("/users/{user}"), "read_users"));
+    }
+    actions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alerts_about_two_keys_of_one_signer_differ() {
+        let signer = Uuid::from_u128(1);
+        let subject = |key: u128| {
+            let subject = format!("{signer} {}", Uuid::from_u128(key));
+            readable_subject(&subject, |id| (id == signer).then(|| "Zurich 1".to_owned()))
+        };
+        assert_eq!(subject(2), "Zurich 1 …00000002");
+        assert_eq!(subject(3), "Zurich 1 …00000003");
+    }
+
+    #[test]
+    fn every_job_links_to_a_page_that_exists() {
+        for (job, _, url) in JOB_PAGES {
+            let path = url.split(['?', '#']).next().unwrap();
+            assert!(crate::paths().any(|page| page == path), "{job}: {url}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The security monitor's counts for the last 24 hours.
+
+use std::{cmp::Reverse, collections::BTreeMap, net::IpAddr};
+
+use strongroom_api::failure::ApiError;
+use strongroom_domain::{Date, Timestamp};
+use strongroom_projections::{Filter, PAGE_LIMIT, SECURITY_EVENTS};
+
+use super::{DAY_S, events::may_see};
+use crate::{
+    format::{seconds_between, with_commas},
+    frame::PageContext,
+};
+
+const HOURS: usize = 24;
+/// The most IP addresses that are listed.
+const MAX_SOURCES: usize = 5;
+
+/// The title of each tile that counts rows of [`SECURITY_EVENTS`], the column and value that select
+/// them, and the category that the tile links to.
+const TILES: [(&str, &str, &str, &str); 3] = [
+    ("Blocked withdrawals", "kind", "withdrawal_blocked", "policy"),
+    ("Sanctions matches", "kind", "sanctions_match", "sanctions"),
+    ("Access changes", "category", "access", "access"),
+];
+
+/// A headline number.
+pub(super) struct Tile {
+    pub(super) title: &'static str,
+    /// Such as `37`, or `500+` if there were more than were read.
+    pub(super) count: String,
+    pub(super) category: &'static str,
+}
+
+/// The rejected credentials of the last 24 hours.
+pub(super) struct Failures {
+    pub(super) total: u64,
+    /// The count of each hour, oldest first.
+    hours: [u64; HOURS],
+    /// The addresses with the most failures.
+    pub(super) sources: Vec<(IpAddr, u64)>,
+}
+
+/// A bar of the chart. Its position and height are percentages.
+pub(super) struct Bar {
+    pub(super) x: String,
+    pub(super) y: u64,
+    pub(super) height: u64,
+}
+
+impl Failures {
+    pub(super) fn peak(&self) -> u64 {
+        self.hours.into_iter().max().unwrap_or_default()
+    }
+
+    pub(super) fn bars(&self) -> Vec<Bar> {
+        let bar = |(hour, count): (u32, u64)| {
+            let height = count.saturating_mul(100).div_ceil(self.peak());
+            let x = format!("{:.2}", f64::from(hour) * 100.0 / 24.0);
+            Bar { x, y: 100_u64.saturating_sub(height), height }
+        };
+        (0..).zip(self.hours).filter(|(_, count)| *count > 0).map(bar).collect()
+    }
+}
+
+/// Returns `None` if the user may not read the authentication log.
+pub(super) async fn failures(context: &PageContext) -> Result<Option<Failures>, ApiError> {
+    if !context.may("read_authentication_events") {
+        return Ok(None);
+    }
+    let today = Date::from_timestamp(context.now);
+    let events = context.application.authentication_log()?.between(today.minus(1), today).await?;
+    let mut hours = [0_u64; HOURS];
+    let mut sources = BTreeMap::<IpAddr, u64>::new();
+    for event in events.iter().filter(|event| event.kind.is_failure()) {
+        let age = seconds_between(event.time, context.now).div_euclid(3_600);
+        let Some(hour) = hours.iter_mut().rev().nth(usize::try_from(age).unwrap_or(HOURS)) else {
+            continue;
+        };
+        *hour = hour.saturating_add(event.count);
+        if let Some(address) = event.address {
+            let count = sources.entry(address).or_default();
+            *count = count.saturating_add(event.count);
+        }
+    }
+    let mut sources: Vec<_> = sources.into_iter().collect();
+    sources.sort_by_key(|(_, count)| Reverse(*count));
+    sources.truncate(MAX_SOURCES);
+    Ok(Some(Failures { total: hours.iter().sum(), hours, sources }))
+}
+
+/// Returns the tiles that the user may see. There are none while the projections lag.
+pub(super) async fn tiles(context: &PageContext) -> Result<Vec<Tile>, ApiError> {
+    let mut tiles = Vec::new();
+    for (title, column, value, category) in TILES {
+        if context.behind.is_some() || category != "access" && !context.may("read_security_events")
+        {
+            continue;
+        }
+        let since = Some(Date::from_timestamp(context.now).minus(1));
+        let filter = Filter { since, ..Filter::equals(column, value) };
+        let mut rows = context.newest(&SECURITY_EVENTS, filter, PAGE_LIMIT).await?;
+        rows.retain(|row| {
+            let time = row.read::<Timestamp>("time");
+            may_see(context, row) && time.is_ok_and(|time| context.now < time.plus_seconds(DAY_S))
+        });
+        let more = if u32::try_from(rows.len()) == Ok(PAGE_LIMIT) { "+" } else { "" };
+        tiles.push(Tile { title, count: with_commas(&rows.len().to_string()) + more, category });
+    }
+    Ok(tiles)
+}

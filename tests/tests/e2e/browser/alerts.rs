@@ -1,0 +1,201 @@
+//! Each kind of alert is provoked for real, and cleared by clicking.
+
+use serde_json::{Value, json};
+use strongroom_sandbox::{
+    browser::{Browser, Window},
+    deployment::{Deployment, Networks},
+    journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text},
+};
+
+use super::NETWORK;
+
+const ALERTS: &str = "section[aria-labelledby='alerts']";
+const EVENTS: &str = "section[aria-labelledby='events']";
+
+/// Sends a request from this host, and returns its status.
+fn status(request: impl FnOnce(reqwest::Client) -> reqwest::RequestBuilder) -> u16 {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let request = request(reqwest::Client::builder().no_proxy().build().unwrap());
+    runtime.block_on(async { request.send().await }).unwrap().status().as_u16()
+}
+
+/// Waits until no alert of this job is open.
+fn await_cleared(strongroom: &Deployment, job: &str) {
+    let is_cleared =
+        |alerts: &Value| alerts.as_array().unwrap().iter().all(|open| open["job"] != job);
+    strongroom.desk.security_officer().wait("/alerts", TIMEOUT, is_cleared);
+}
+
+/// Clicks a button or link of the alert that contains `about`.
+fn act_on(browser: &Browser, about: &str, action: &str) {
+    browser.await_text(ALERTS, about);
+    browser.look(&format!(
+        "const alert = [...document.querySelectorAll('.alerts > li')].find((item) => item.textContent.includes({about:?}));
+         [...alert.querySelectorAll('a, button')].find((control) => control.textContent === {action:?}).id = 'chosen-action';"
+    ));
+    browser.await_shown("#chosen-action").click();
+}
+
+/// Creates a token that this host may not use, and uses it.
+fn leak_token(strongroom: &Deployment, browser: &Browser) -> String {
+    browser.click_on("Developers");
+    browser.click_on("Create token…");
+    browser.fill("Token name", "finance-export");
+    browser.fill("Allowed IP ranges", "10.20.4.0/24, 10.20.5.0/24");
+    browser.assert_accessible();
+    browser.click_on("Create this token");
+    let token = browser.await_text("#secret", "sr1_");
+    browser.click_on("Close");
+    browser.await_text("section[aria-labelledby='api-tokens']", "finance-export");
+    let url = strongroom.server.page("/api/v1/me");
+    assert_eq!(status(|http| http.get(&url).bearer_auth(&token)), 401);
+    token
+}
+
+#[test]
+fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let officer = desk.institution.officer.id.clone();
+    let rights = json!({ "user": officer, "roles": ["officer", "viewer"], "groups": [] });
+    desk.change_users(&json!({ "change_rights": rights }));
+    let [secret, victim] = [&officer, &desk.institution.approvers[2].id].map(|id| desk.invite(id));
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &victim, "jonas");
+    browser.accept_invitation(&strongroom, &secret, "olga");
+    let token = leak_token(&strongroom, &browser);
+    let guess = json!({ "name": "jonas", "recovery_code": "0123-4567-89AB-CDEF" });
+    let url = strongroom.server.page("/api/v1/sign-in/recovery-code");
+    (0..7).for_each(|_| assert_eq!(status(|http| http.post(&url).json(&guess)), 401));
+    let url = strongroom.server.page("/api/v1/me");
+    (0..29).for_each(|_| _ = status(|http| http.get(&url).bearer_auth("guess")));
+
+    strongroom.restart_server(|_| ());
+    strongroom.desk.await_alert("authentications_failed");
+    let security = strongroom.server.page("/security");
+    browser.goto(&security);
+    browser.await_text(".figures", "37");
+    let events = browser.await_text(EVENTS, "Failed sign-in ×");
+    for expected in
+        ["127.0.0.1", "Wrong recovery code for approver-3", "Rights changed", "approved by"]
+    {
+        assert!(events.contains(expected), "{expected}: {events}");
+    }
+    browser.assert_accessible();
+
+    act_on(&browser, "finance-export", "Revoke token…");
+    browser.click_on("Revoke this token");
+    browser.await_text(EVENTS, "API token revoked");
+    assert_eq!(status(|http| http.get(&url).bearer_auth(&token)), 401);
+    act_on(&browser, "7 attempts to sign in", "Suspend…");
+    browser.fill("Why you suspend them", "Their phone was stolen");
+    browser.click_on("Suspend this user");
+    browser.await_text(EVENTS, "User suspended");
+    for about in ["7 attempts to sign in", "credentials were rejected"] {
+        let acknowledged = browser.await_shown(EVENTS).text();
+        act_on(&browser, about, "Acknowledge");
+        let count = if acknowledged.contains("Alert acknowledged") { " ×2" } else { "" };
+        browser.await_text(EVENTS, &format!("Alert acknowledged{count}"));
+    }
+    await_cleared(&strongroom, "authentication");
+
+    // The suspension is an alert of its own, until a quorum lifts it.
+    strongroom.desk.await_alert("suspension_in_force");
+    browser.goto(&security);
+    browser.click_on("Review suspension");
+    browser.click_on("Propose to reinstate");
+    browser.await_text("main", "Review and vote");
+    let proposals = strongroom.desk.initiator().get("/approvals?state=pending&kind=reinstate").ok();
+    strongroom.desk.approve(&text(&proposals["data"][0], "id"));
+    await_cleared(&strongroom, "emergencies");
+
+    // Who changed rights, in three clicks.
+    browser.click_on("Security");
+    browser.choose("Category", "Users and roles");
+    browser.click_on("Show");
+    browser.await_shown("a[href='/security']:not([aria-current]):is(.filter a)");
+    let events = browser.await_text(EVENTS, "roles: viewer, officer");
+    assert!(!events.contains("Failed sign-in"), "{events}");
+    browser.close(&["ERR_CONNECTION_REFUSED"]);
+    let entries = strongroom.desk.auditor().get("/log/entries?limit=500").ok();
+    assert!(!entries.to_string().contains("127.0.0.1"));
+    strongroom.audit_and_stop();
+}
+
+#[test]
+fn an_officer_investigates_a_shortfall_that_appears_without_a_reload() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let custody = strongroom.desk.custody(NETWORK);
+    strongroom.desk.label_wallet(&custody, "Hot Ethereum");
+    let (paid, _, _) = amounts(NETWORK);
+    strongroom.deposit(&custody, paid);
+    strongroom.reconcile();
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &secret, "olga");
+    browser.goto(&strongroom.server.page("/security"));
+
+    strongroom.networks.ethereum.set_balance(&custody.address, paid / 2);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    browser.await_text(ALERTS, "Investigate");
+    browser.click_on("Investigate");
+    browser.await_text("main", "ETH shortfall in Hot Ethereum");
+    browser.assert_accessible();
+    browser.resize(Window::PHONE);
+    browser.assert_fits();
+    browser.fill("Explanation", "The node was restored from a backup");
+    browser.click_on("Resolve discrepancy");
+    browser.await_text(".head", "No discrepancy is open.");
+    await_cleared(&strongroom, "reconciliation");
+    browser.close(&[]);
+    strongroom.audit_and_stop();
+}
+
+#[test]
+fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    strongroom.restart_server(|stopped| stopped.server.set_timing("block_poll_ms = 100\nstuck_after_ms = 300\ntransaction_poll_ms = 200\nfee_cache_ms = 100"));
+    let desk = &strongroom.desk;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    let secret = desk.invite(&desk.institution.initiator.id);
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &secret, "ian");
+    let set_base_fee = |gwei: u128| {
+        let base_fee = format!("{:#x}", gwei * 1_000_000_000);
+        strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base_fee]));
+    };
+    set_base_fee(10);
+    let stuck = desk.start_withdrawal(&payment.with_max_fee(21_000 * 40_000_000_000));
+    desk.await_attempt(&stuck, 1, "broadcast_at");
+    set_base_fee(80);
+    desk.await_alert("plan_above_max_fee");
+    let queued = desk.start_withdrawal(&payment);
+    desk.await_attempt(&queued, 1, "broadcast_at");
+
+    browser.goto(&strongroom.server.page("/security"));
+    act_on(&browser, "is stuck", "Speed up…");
+    browser.await_text("#speed-up", "Confirming now costs about");
+    browser.await_text("section[aria-labelledby='queued']", "1 can’t confirm before it");
+    browser.click_on("Recommended");
+    browser.click_on("Confirm");
+    browser.await_text("main", "awaits its approvers");
+    let transaction = desk.initiator().get(&format!("/transactions/{stuck}")).ok();
+    desk.approve(&text(&transaction, "recovery_approval_id"));
+    let is_replaced = |details: &Value| {
+        let mut attempts = details["attempts"].as_array().unwrap().iter();
+        attempts.any(|attempt| {
+            text(attempt, "fee").parse::<u128>().unwrap() > 21_000 * 80_000_000_000
+                && !attempt["broadcast_at"].is_null()
+        })
+    };
+    desk.await_transfer(&stuck, is_replaced);
+    for transfer in [&stuck, &queued] {
+        strongroom.settle(NETWORK, transfer);
+    }
+    await_cleared(&strongroom, "transfers");
+    browser.close(&[]);
+    strongroom.audit_and_stop();
+}

@@ -51,6 +51,8 @@ pub static KEYS: Projection = Projection {
         .optional(),
         Column::ids("wallets", "The wallets for which the key signs: the original, then its siblings."),
         Column::integer("epoch", "Counts how often the key got new shares. It starts at 1."),
+        Column::time("refreshed_at", "When a refresh or reshare last gave the key new shares.")
+            .optional(),
         Column::one_of(
             "proof",
             &["awaited", "given"],
@@ -205,7 +207,9 @@ add_wallet(rows, id, assigned.wallet)
         E::ChangeFailed(failed) => set(end_change(json!(failed.reason))),
         E::EpochAdvanced(advanced) => {
             let participants: Vec<_> = advanced.participants.values().collect();
-            set(json!({ "epoch": advanced.epoch, "participants": participants }))?;
+            set(json!({
+                "epoch": advanced.epoch, "participants": participants, "refreshed_at": logged.time,
+            }))?;
             set(end_change(Value::Null))
         }
         E::ChangeApproved(_) | E::CosignerProven(_) => set(json!({})),

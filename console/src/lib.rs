@@ -38,12 +38,12 @@ mod deposit;
 mod deposits;
 mod destinations;
 mod developers;
-mod drills;
 pub mod escape;
 mod exports;
 pub mod format;
 pub mod frame;
 mod freezes;
+mod keys;
 mod limits;
 mod list;
 mod log;
@@ -152,7 +152,7 @@ static PAGES: &[PageRoute] = &[
     page("Reports", "", "/compliance/report", || get(regulator::page)),
     page("Security", "Events", "/security", || get(security::page)).live(),
     page("Security", "", "/security/events.csv", || get(security::export)),
-    page("Security", "Keys", "/security/drills", || get(drills::page)),
+    page("Security", "Keys", "/security/keys", || get(keys::page)).live(),
     page("Security", "Offline signing", "/security/offline-sessions", || {
         get(offline_sessions::page)
     }),

@@ -180,7 +180,7 @@ static OTHERS: &[Other] = &[
     ("read_wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
     ("read_wallet", READER, &[("GET", "/wallets/{id}")]),
     ("read_deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
-    ("read_keys", READER, &[("GET", "/security/drills"), ("GET", "/security/offline-sessions")]),
+    ("read_keys", READER, &[("GET", "/security/keys"), ("GET", "/security/offline-sessions")]),
     ("read_key", READER, &[]),
     (
         "read_transfers",

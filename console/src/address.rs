@@ -44,6 +44,11 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose_unfreeze",
             "propose_release_key",
             "propose_release_signer",
+            "propose_rotate",
+            "change_key",
+            "quarantine_key",
+            "record_backup",
+            "record_drill",
             "import_offline_session",
             "acknowledge_alert",
             "quarantine_signer",
@@ -216,6 +221,7 @@ mod tests {
             (Method::POST, "/api/v1/freezes"),
             (Method::POST, "/api/v1/approvals"),
             (Method::POST, "/api/v1/offline-sessions"),
+            (Method::POST, "/api/v1/keys/{id}/changes"),
             (Method::POST, "/api/v1/session/step-up"),
         ] {
             assert_eq!(request(&security, &method, path), None, "{path}");
@@ -224,6 +230,8 @@ mod tests {
             (Method::GET, "/api/v1/accounts"),
             (Method::POST, "/api/v1/transactions"),
             (Method::POST, "/api/v1/approvals/{id}"),
+            (Method::POST, "/api/v1/keys"),
+            (Method::POST, "/api/v1/wallets"),
             (Method::POST, "/graphql"),
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");

@@ -43,6 +43,7 @@ mod exports;
 pub mod format;
 pub mod frame;
 mod freezes;
+mod key;
 mod keys;
 mod limits;
 mod list;
@@ -62,6 +63,7 @@ mod reconciliation;
 mod reference;
 mod regulator;
 mod reserves;
+mod rotation;
 mod screenings;
 mod search;
 mod security;
@@ -153,6 +155,7 @@ static PAGES: &[PageRoute] = &[
     page("Security", "Events", "/security", || get(security::page)).live(),
     page("Security", "", "/security/events.csv", || get(security::export)),
     page("Security", "Keys", "/security/keys", || get(keys::page)).live(),
+    page("Security", "", "/security/keys/{id}", || get(key::page)),
     page("Security", "Offline signing", "/security/offline-sessions", || {
         get(offline_sessions::page)
     }),

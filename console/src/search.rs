@@ -51,6 +51,7 @@ impl ResultLine {
             "proposal" => "/approvals/",
             "client" => "/clients/",
             "wallet" => "/wallets/",
+            "key" => "/security/keys/",
             "account" => "/deposits?account=",
             "destination" => "/withdrawals?destination=",
             _ => "",
@@ -76,6 +77,7 @@ mod tests {
         assert_eq!(link("wallet", "0193"), "/wallets/0193");
         assert_eq!(link("destination", "a:b&c"), "/withdrawals?destination=a%3Ab%26c");
         assert_eq!(link("deposit", "0193"), "/deposits/0193");
-        assert_eq!(link("key", "0193"), "");
+        assert_eq!(link("key", "0193"), "/security/keys/0193");
+        assert_eq!(link("signer", "0193"), "");
     }
 }

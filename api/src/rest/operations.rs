@@ -181,7 +181,7 @@ static OTHERS: &[Other] = &[
     ("read_wallet", READER, &[("GET", "/wallets/{id}")]),
     ("read_deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
     ("read_keys", READER, &[("GET", "/security/keys"), ("GET", "/security/offline-sessions")]),
-    ("read_key", READER, &[]),
+    ("read_key", READER, &[("GET", "/security/keys/{id}")]),
     (
         "read_transfers",
         READER.for_one_client(),

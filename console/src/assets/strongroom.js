@@ -331,6 +331,16 @@ function showSecret(form, title, secret) {
   form.closest("dialog").addEventListener("close", () => location.reload());
 }
 
+/// Parses the JSON file that the user has chosen. The parser's error could quote the file, which may
+/// be a secret that was chosen by mistake.
+async function uploaded(field) {
+  try {
+    return JSON.parse(await field.files[0].text());
+  } catch {
+    throw new Error("This isn’t a JSON file, so nothing was sent. Choose the file that the command wrote.");
+  }
+}
+
 /// Submits forms to the API, directly or as proposals. `docs/internals/add-a-page.md` describes their
 /// attributes.
 function sending() {
@@ -344,7 +354,8 @@ function sending() {
     submit(event, "Sending …", async () => {
       const { kind, question, path, method = "POST", body, key, next, done, names, secret } = form.dataset;
       if (!keys.has(form)) keys.set(form, key ?? crypto.randomUUID());
-      const fields = addFields(JSON.parse(question ?? body ?? "{}"), form, event.submitter);
+      const upload = form.querySelector("[data-upload]");
+      const fields = addFields(upload ? await uploaded(upload) : JSON.parse(question ?? body ?? "{}"), form, event.submitter);
       const route = kind ? "/api/v1/approvals" : fill(path, fields);
       const request = kind ? { subject: { [kind]: fields } } : fields;
       const headers = { "Idempotency-Key": keys.get(form) };

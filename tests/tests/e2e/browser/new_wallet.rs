@@ -27,7 +27,7 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     await_usable("Propose the wallet");
     browser.fill("Name", "Withdrawals");
     // By default, the server chooses these key settings.
-    browser.click_on("Advanced");
+    browser.click_on("Signers and threshold");
     await_usable("How many must sign together");
     browser.click_on("Propose the wallet");
     await_usable("The wallet waits for approval.");
@@ -37,7 +37,8 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     desk.initiator().wait(&path, TIMEOUT, |wallet| wallet["state"] == "active");
     browser.click_on("Look again");
     await_usable("New name");
-    browser.await_text("h1", "Hot wallet Withdrawals on Ethereum dev");
+    browser.await_text("h1", "Withdrawals");
+    browser.await_text(".head", "Hot wallet on Ethereum dev");
     println!("clicks: create a wallet {}", browser.take_clicks());
 
     // The wallet already has a name, so renaming it needs a quorum.

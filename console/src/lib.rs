@@ -48,6 +48,7 @@ mod keys;
 mod limits;
 mod list;
 mod log;
+mod move_funds;
 mod navigation;
 mod new_wallet;
 mod new_withdrawal;
@@ -140,6 +141,7 @@ static PAGES: &[PageRoute] = &[
     page("Wallets", "Wallets", "/wallets", || get(wallets::list)).live(),
     page("Wallets", "", "/wallets/new", || get(new_wallet::page)),
     page("Wallets", "", "/wallets/{id}", || get(wallets::wallet)),
+    page("Wallets", "", "/wallets/{id}/move", || get(move_funds::page)),
     page("Wallets", "Reconciliation", "/reconciliation", || get(reconciliation::page)).live(),
     page("Policy", "Rules", "/policy", || get(policy::page)),
     page("Policy", "", "/policy/change", || get(policy_change::page)),

@@ -130,24 +130,25 @@ impl Payer {
     }
 }
 
-struct Preview {
+/// What the policy requires of a withdrawal that hasn't been requested yet.
+pub(super) struct Preview {
     /// The reason why the policy forbids the withdrawal.
-    reason: Option<String>,
-    approvals: u64,
+    pub(super) reason: Option<String>,
+    pub(super) approvals: u64,
     /// The names of those who can approve, as far as the user may read them.
-    approvers: String,
-    time_lock: String,
+    pub(super) approvers: String,
+    pub(super) time_lock: String,
     rules: Option<Markup>,
-    amount: Markup,
-    asset: String,
-    destination: Markup,
+    pub(super) amount: Markup,
+    pub(super) asset: String,
+    pub(super) destination: Markup,
     /// The function and the values of a call.
     call: Option<Markup>,
     /// The estimated fee, if available.
-    fee: Option<Markup>,
-    max_fee: Markup,
+    pub(super) fee: Option<Markup>,
+    pub(super) max_fee: Markup,
     /// The request body, as JSON.
-    body: String,
+    pub(super) body: String,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -404,7 +405,7 @@ fn read_call(
 
 /// Parses an amount field. Returns `None` if it is empty or invalid, and in the latter case sets
 /// `mistake`.
-fn read_amount(
+pub(super) fn read_amount(
     context: &PageContext,
     text: &str,
     asset: Asset,
@@ -420,7 +421,7 @@ fn read_amount(
 }
 
 /// Evaluates the withdrawal against the policy, without recording anything.
-async fn preview_withdrawal(
+pub(super) async fn preview_withdrawal(
     context: &PageContext,
     mut body: Value,
     call: Option<&Call>,

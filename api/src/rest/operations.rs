@@ -178,7 +178,7 @@ static OTHERS: &[Other] = &[
         ],
     ),
     ("read_wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
-    ("read_wallet", READER, &[("GET", "/wallets/{id}")]),
+    ("read_wallet", READER, &[("GET", "/wallets/{id}"), ("GET", "/wallets/{id}/move")]),
     ("read_deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
     ("read_keys", READER, &[("GET", "/security/keys"), ("GET", "/security/offline-sessions")]),
     ("read_key", READER, &[("GET", "/security/keys/{id}")]),

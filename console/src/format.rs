@@ -159,6 +159,16 @@ pub fn explorer_link(network: Network, transaction: &str) -> Markup {
     link(&format!("{}{}", names.explorer, encoded(transaction)), host)
 }
 
+/// Like [`explorer_link`], for an address.
+pub fn address_explorer_link(network: Network, address: &str) -> Markup {
+    // The explorers' URLs for addresses differ from those for transactions in the last segment.
+    let explorer = network.public_names().map(|names| names.explorer.trim_end_matches('/'));
+    let Some((base, _)) = explorer.and_then(|url| url.rsplit_once('/')) else { return plain("") };
+    let segment = if network == Network::STARKNET { "contract" } else { "address" };
+    let host = base.split('/').nth(2).unwrap_or_default();
+    link(&format!("{base}/{segment}/{}", encoded(address)), host)
+}
+
 // ---- Addresses, IDs and names ----
 
 #[derive(Template)]
@@ -619,6 +629,9 @@ mod tests {
         let shown = explorer_link(Network::ETHEREUM, "0x30/..").0;
         assert_eq!(shown, "<a href=\"https://etherscan.io/tx/0x30%2F..\">etherscan.io</a>");
         assert_eq!(explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");
+        let shown = address_explorer_link(Network::TRON, "TR7").0;
+        assert_eq!(shown, "<a href=\"https://tronscan.org/#/address/TR7\">tronscan.org</a>");
+        assert_eq!(address_explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");
     }
 
     #[test]

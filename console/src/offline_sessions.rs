@@ -42,7 +42,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let signers = signers(&context).await?;
     let waiting = waiting(&context, &signers);
     let page = OfflineSessionsPage { context: &context, listing, waiting, signers: &signers };
-    context.page("Offline sessions", &page)
+    context.page("Offline signing", &page)
 }
 
 fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {

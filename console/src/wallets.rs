@@ -9,7 +9,8 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Amount, Asset, Network, State, Timestamp, Tokens, WalletId, freeze::FreezeScope, max_balance_of,
+    AddressPath, Amount, Asset, Network, State, Timestamp, Tokens, WalletId, freeze::FreezeScope,
+    max_balance_of,
 };
 use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
 use strongroom_rpc::Liquidity;
@@ -19,12 +20,14 @@ use crate::{
     cells,
     escape::{Markup, markup},
     format::{
-        self, Tone, full_amount, list_amount, plain, progress_note, state_as, thousandths, time,
+        self, Tone, full_amount, list_amount, progress_note, state_as, thousandths, time,
         value_or_none,
     },
     frame::{Page, PageContext},
+    keys::{KeySummary, wallet_name},
     list::{ListFilter, Listing},
     overview::asset_totals,
+    rotation::active_wallet,
 };
 
 /// The most assets that the list shows of one wallet.
@@ -145,13 +148,13 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     } else if !context.freezes(&scopes).is_empty() {
         state_as(Tone::Stopped, "Frozen")
     } else if !row.get("successor").is_null() {
-        state_as(Tone::Ended, "Replaced")
+        state_as(Tone::Ended, "Rotated")
     } else if runs_low(context, row)? {
         state_as(Tone::Held, "Runs low")
     } else if !row.get("state_reason").is_null() {
         state_as(Tone::Waits, "Waits")
     } else {
-        plain("Active")
+        state_as(Tone::Paid, "Active")
     })
 }
 
@@ -160,8 +163,13 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
 struct Wallet<'a> {
     context: &'a PageContext,
     row: &'a Row,
-    /// Such as `2 of 3 signers`. Empty if the user may not read keys.
-    signers: String,
+    /// Such as `MPC, 2 of 3`. Empty if the user may not read keys.
+    scheme: String,
+    network: Network,
+    /// The address that pays withdrawals, on account-based networks.
+    omnibus: Option<String>,
+    /// The ID and name of the wallet that replaces this one.
+    successor: Option<(WalletId, String)>,
     holdings: Vec<(Asset, Amount)>,
     /// The sections about our own node.
     node: Option<Markup>,
@@ -195,25 +203,28 @@ fn siblings(state: &State, id: WalletId) -> Option<Siblings> {
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
     let row = context.row(&WALLETS, id).await?;
     let network: Network = row.read("network").map_err(ApiError::from)?;
-    let mut signers = String::new();
+    let mut scheme = String::new();
     if context.may("read_key") {
-        signers = key_participants(&context.row(&KEYS, row.text("key")).await?);
+        let key = context.row(&KEYS, row.text("key")).await?;
+        scheme = KeySummary::new(&context, &key, &[])?.scheme();
     }
+    let successor: Option<WalletId> = row.read("successor").map_err(ApiError::from)?;
+    let omnibus = context.state(|state| {
+        let (address, _) = active_wallet(state, id)?.address_at(AddressPath::OMNIBUS)?;
+        (!network.funds().has_utxos() && !network.has_own_node()).then(|| address.to_string())
+    });
     let page = Wallet {
         context: &context,
         row: &row,
-        signers,
+        scheme,
+        network,
+        omnibus,
+        successor: successor.map(|successor| (successor, wallet_name(&context, successor))),
         holdings: holdings(&row)?,
         node: own_node(&context, id, network).await?,
         siblings: context.state(|state| siblings(state, id)).unwrap_or_default(),
     };
     context.page("Wallet", &page)
-}
-
-/// Describes the threshold of a row of `KEYS`: `2 of 3 signers`.
-fn key_participants(key: &Row) -> String {
-    let participants = key.texts("participants").len();
-    format!("{} of {participants} signers", key.get("threshold"))
 }
 
 /// The status of our own node, which holds the wallet's funds.

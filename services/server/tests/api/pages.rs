@@ -158,7 +158,8 @@ fn paths(transfer: &Value) -> Vec<String> {
             .map(str::to_owned),
     );
     paths.push(format!("/wallets/{}", text("wallet")));
-    paths.push("/wallets/new".to_owned());
+    paths.push(format!("/wallets/{}/move", text("wallet")));
+    paths.extend(["/wallets/new", "/security/keys"].map(str::to_owned));
     paths.push(format!("/withdrawals/new?client={}", text("client")));
     paths.extend(["/security", "/security/log", "/security/log?stream=freezes"].map(str::to_owned));
     paths.extend(["/policy", "/destinations", "/destinations?q=unknown"].map(str::to_owned));

@@ -25,7 +25,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         ("/deposits", "deposit"),
         ("/clients", "1 client"),
         ("/wallets", "Wallets"),
-        (wallet.as_str(), "wallet"),
+        (wallet.as_str(), "Wallet"),
         ("/withdrawals?state=blocked", "No withdrawals are in progress."),
     ] {
         browser.goto(&strongroom.server.page(path));

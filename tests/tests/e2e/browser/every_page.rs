@@ -59,6 +59,8 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         "/clients/{id}" => format!("/clients/{}", desk.client_id(custody)),
         "/clients/{id}/statement" => format!("/clients/{}/statement", desk.client_id(custody)),
         "/wallets/{id}" => format!("/wallets/{}", custody.wallet),
+        "/wallets/{id}/move" => format!("/wallets/{}/move", custody.wallet),
+        "/security/keys/{id}" => format!("/security/keys/{}", custody.key),
         "/approvals/{proposal}" => format!("/approvals/{proposal}"),
         "/users/{id}" => format!("/users/{user}"),
         "/compliance/controls/{id}" => "/compliance/controls/transfers-are-cleared".to_owned(),
@@ -109,7 +111,7 @@ fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
 }
 
 /// Saves `/clients/{id}` as `clients-id-phone.png`, if screenshots are enabled.
-fn save_picture(browser: &Browser, path: &str, device: &str) {
+pub(super) fn save_picture(browser: &Browser, path: &str, device: &str) {
     let Some(directory) = std::env::var_os("STRONGROOM_PICTURES").map(PathBuf::from) else {
         return;
     };

@@ -22,8 +22,8 @@ use super::officer::lock;
 const QUIET: [(&str, &str); 4] = [
     ("/security/log", "The log has"),
     ("/sessions", "You are signed in once."),
-    ("/security/offline-sessions", "Nothing waits for an offline session"),
-    ("/security/drills", "No recovery drill is overdue."),
+    ("/security/offline-sessions", "Offline signing"),
+    ("/security/keys", "Keys"),
 ];
 
 fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {

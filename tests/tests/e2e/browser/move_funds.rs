@@ -1,0 +1,66 @@
+//! An operator moves house funds to another wallet, starting from a link that prefills the form.
+
+use serde_json::json;
+use strongroom_sandbox::{
+    browser::{Browser, Window},
+    deployment::{Deployment, Networks},
+    journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text},
+};
+
+use super::{NETWORK, keys::check};
+
+#[test]
+fn an_operator_moves_house_funds_to_another_wallet() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let api = desk.initiator();
+    let (deposit, _, max_fee) = amounts(NETWORK);
+    let source = desk.house_custody(desk.key(NETWORK), NETWORK);
+    desk.label_wallet(&source, "Treasury");
+    strongroom.deposit(&source, deposit);
+    let wallet = json!({ "network": NETWORK, "key_id": desk.key(NETWORK), "label": "Operating" });
+    let target = text(&api.post("/wallets", &wallet).ok(), "id");
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
+
+    browser.goto(&strongroom.server.page(&format!("/wallets/{}", source.wallet)));
+    check(&browser, "wallet");
+    browser.click_on("Move funds");
+    browser.choose("To wallet", "Operating");
+    browser.fill("Amount", "50");
+    browser.await_text("#response", "The house account has only 5 ");
+
+    // An alert links to the form like this.
+    let asset = NETWORK.native_asset();
+    let link = format!("/wallets/{}/move?to={target}&asset={asset}&amount=1.5", source.wallet);
+    browser.goto(&strongroom.server.page(&link));
+    browser.click_on("Create address");
+    browser.click_on("Propose the address");
+    browser.await_text("#response", "A policy change is pending.");
+    let request =
+        browser.await_shown("#response a[href^='/approvals/']").attribute("href").unwrap();
+    desk.approve(request.rsplit('/').next().unwrap());
+    api.wait("/policy", TIMEOUT, |policy| policy.to_string().contains("House funds in Operating"));
+    browser.goto(&browser.url());
+    browser.await_text("#response", "2 users must approve this");
+    check(&browser, "move-funds");
+    browser.click_on("Move 1.5");
+
+    let transfers = format!("/transactions?wallet_id={}", source.wallet);
+    let list = api.wait(&transfers, TIMEOUT, |list| list["data"][0]["approval_id"].is_string());
+    desk.approve(&text(&list["data"][0], "approval_id"));
+    desk.wait_for(&text(&list["data"][0], "id"), &["broadcast"]);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    api.wait(&format!("/wallets/{target}/balances"), TIMEOUT, |balances| {
+        balances["data"][0]["amount_decimal"].as_str().is_some_and(|it| it.starts_with("1.50"))
+    });
+    // The account has lost only the network fee.
+    api.wait(&format!("/accounts/{}", source.account), TIMEOUT, |account| {
+        text(account, "available").parse::<u128>().unwrap() >= deposit - max_fee
+    });
+    browser.goto(&strongroom.server.page("/wallets"));
+    check(&browser, "wallets");
+    browser.close(&[]);
+    strongroom.audit_and_stop();
+}

@@ -152,6 +152,19 @@ pub struct ConsoleConfig {
     pub security: Option<SectionConfig>,
     /// A separate address for the pages under `/compliance`. Default: none.
     pub compliance: Option<SectionConfig>,
+    /// The origin of the compliance server's console, such as `https://officers.example`. The menu,
+    /// approval requests and e-mail notifications link to it. Default: none.
+    #[serde(deserialize_with = "link_origin")]
+    pub compliance_server: Option<String>,
+}
+
+/// Parses an origin that becomes the start of links, so it must not have a scheme like
+/// `javascript:`.
+fn link_origin<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let reason = "write only the scheme and the host, like https://officers.example";
+    let url = strongroom_secrets::confidential_url(&String::deserialize(deserializer)?);
+    let url = url.filter(|url| url.path() == "/").ok_or_else(|| D::Error::custom(reason))?;
+    Ok(Some(url.origin().ascii_serialization()))
 }
 
 /// The address of one section of the console.

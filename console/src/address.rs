@@ -189,7 +189,7 @@ mod tests {
         let origins = [("", "https://a.example"), ("Security", "https://a.example:8505")];
         let origins: BTreeMap<_, _> =
             origins.into_iter().map(|(name, origin)| (name, origin.to_owned())).collect();
-        ServerAddress { section, origins: Arc::new(origins), offers }
+        ServerAddress { section, origins: Arc::new(origins), ..ServerAddress::only(offers) }
     }
 
     fn request(address: &ServerAddress, method: &Method, path: &str) -> Option<Diversion> {

@@ -171,6 +171,11 @@ impl PageContext {
         self.address.origins.get("").map_or("", String::as_str)
     }
 
+    /// Returns the origin of the compliance server's console, if it is configured.
+    pub(super) fn compliance_origin(&self) -> Option<&str> {
+        self.address.compliance_server.as_deref()
+    }
+
     /// Returns the origin at which the user must vote, if passkeys for this one can't.
     pub(super) fn approves_elsewhere(&self) -> Option<String> {
         self.application.other_approval_origin(self.caller.user)

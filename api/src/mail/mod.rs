@@ -64,6 +64,8 @@ pub struct PageOrigins {
     pub security: String,
     /// The origin that serves `/compliance`.
     pub compliance: String,
+    /// The origin of the compliance server's console, if it is configured.
+    pub compliance_server: Option<String>,
 }
 
 /// The record of the last message to a user. It omits their address, so erasing the contact erases
@@ -225,11 +227,11 @@ impl Mailer {
 
     /// Returns the link to the page that lists all topics of this kind.
     fn list_page(&self, kind: TopicKind) -> String {
-        let PageOrigins { custody, security, compliance } = &self.origins;
+        let PageOrigins { custody, security, compliance, compliance_server } = &self.origins;
         match kind {
             TopicKind::Alert => format!("{security}/security"),
-            TopicKind::Case => match &self.config.compliance_server {
-                Some(origin) => format!("{}/reviews", origin.trim_end_matches('/')),
+            TopicKind::Case => match compliance_server {
+                Some(origin) => format!("{origin}/reviews"),
                 None => format!("{compliance}/compliance/screenings"),
             },
             TopicKind::Reminder | TopicKind::Proposal => format!("{custody}/approvals"),

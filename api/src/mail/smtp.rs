@@ -49,9 +49,6 @@ pub struct MailConfig {
     /// The minimum time between two messages to the same user, in seconds. Default: `300`.
     #[serde(default = "five_minutes")]
     pub pause_s: u64,
-    /// The origin of the compliance server's console. If it is set, messages about cases link to
-    /// the review page there. Default: none.
-    pub compliance_server: Option<String>,
 }
 
 const fn submission_port() -> u16 {

@@ -51,6 +51,8 @@ pub struct ServerAddress {
     pub section: &'static str,
     /// The origin of each address, by its `section`.
     pub origins: Arc<BTreeMap<&'static str, String>>,
+    /// The origin of the compliance server's console, if it is configured.
+    pub compliance_server: Option<Arc<str>>,
     /// Returns whether a section's address offers an operation. The console provides this function,
     /// because it knows which operations its pages use.
     pub offers: fn(section: &str, operation: &str) -> bool,
@@ -59,7 +61,7 @@ pub struct ServerAddress {
 impl ServerAddress {
     /// Creates the address of a server that listens on only one.
     pub fn only(offers: fn(&str, &str) -> bool) -> Self {
-        Self { section: "", origins: Arc::default(), offers }
+        Self { section: "", origins: Arc::default(), compliance_server: None, offers }
     }
 
     /// Returns whether this address serves a section of the console.

@@ -132,6 +132,11 @@ impl ServerProcess {
         std::fs::write(&path, text + tables).expect("a configuration");
     }
 
+    /// From its next start on, the server links to a compliance console on this port.
+    pub fn link_compliance_console(&self, port: u16) {
+        self.add(&format!("\n[console]\ncompliance_server = \"http://localhost:{port}\"\n"));
+    }
+
     /// Replaces the lines of `[timing]` in the configuration, which the next start reads.
     pub fn set_timing(&self, lines: &str) {
         let path = self.directory.join("strongroom.toml");

@@ -232,8 +232,11 @@ fn routes(config: &MirrorConfig, application: &Application, sign_in: Arc<SignIn>
     const SECTION: &str = "Approvals";
     let server = config.server.trim_end_matches('/').to_owned();
     let origins = [("", server), (SECTION, sign_in.site().origin().to_owned())];
-    let address =
-        ServerAddress { section: SECTION, origins: Arc::new(origins.into()), offers: |_, _| true };
+    let address = ServerAddress {
+        section: SECTION,
+        origins: Arc::new(origins.into()),
+        ..ServerAddress::only(|_, _| true)
+    };
     let shared = Shared::new(application.clone(), sign_in, address, &config.limits);
     let graph = site::graph(&shared, &config.limits);
     site::router(shared, graph, &config.limits)

@@ -112,6 +112,7 @@ impl ListeningAddresses {
         let origins = origins.map(|(name, sign_in)| (name, sign_in.site().origin().to_owned()));
         let address = ServerAddress {
             origins: Arc::new(origins.collect()),
+            compliance_server: config.console.compliance_server.as_deref().map(Arc::from),
             ..ServerAddress::only(strongroom_console::offers)
         };
         let shared = Shared::new(application, sign_in, address, &config.limits);

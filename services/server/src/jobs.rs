@@ -267,6 +267,7 @@ pub(super) fn start_mail(
         custody: site.origin().to_owned(),
         security: origin(config.console.security.as_ref())?,
         compliance: origin(config.console.compliance.as_ref())?,
+        compliance_server: config.console.compliance_server.clone(),
     };
     worker.start(Mailer {
         config: mail.clone(),

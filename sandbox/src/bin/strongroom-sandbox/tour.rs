@@ -28,6 +28,8 @@ pub(crate) fn run(root: &Path, options: &Run) {
         Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);
     // Takes effect when the next step restarts the server. `strongroom-server check` reads it.
     let _ = strongroom.server.monitor();
+    let compliance_port = port_or_another(COMPLIANCE_PORT);
+    strongroom.server.link_compliance_console(compliance_port);
     let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     let _prices = strongroom.follow_test_prices();
     strongroom.enroll_observer(FAST_OBSERVER_POLL);
@@ -55,7 +57,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
     if !options.oneshot {
         strongroom.slow_down_polling();
     }
-    let compliance_server = screen_sanctions(&strongroom, &ether);
+    let compliance_server = screen_sanctions(&strongroom, &ether, compliance_port);
     let officer_link = compliance_server.invite_officer(&strongroom.desk);
     println!("== Console users");
     let waiting = Payment { amount: litecoin.amount / 4, ..litecoin };
@@ -268,11 +270,10 @@ fn check_as_client(public: &Path, file: &Path) {
 
 /// Demonstrates what a sanctions list blocks. The compliance server runs until the returned handle
 /// is dropped.
-fn screen_sanctions(strongroom: &Deployment, payment: &Payment) -> ComplianceServer {
+fn screen_sanctions(strongroom: &Deployment, payment: &Payment, port: u16) -> ComplianceServer {
     println!("== Sanctions screening");
     let from = 9;
     let listed = strongroom.networks.ethereum.account(from).to_string();
-    let port = port_or_another(COMPLIANCE_PORT);
     let server = ComplianceServer::start_at(port, strongroom, "529900T8BM49AURSDO55", &listed);
     let desk = &strongroom.desk;
     let to_listed = Payment { destination: listed.clone(), ..payment.clone() };

@@ -191,7 +191,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
     let officer = home.token_as(Role::Compliance);
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let config = format!(
-        "{}pause_s = 0\ncompliance_server = \"https://officers.example.com\"\n",
+        "{}pause_s = 0\n[console]\ncompliance_server = \"https://officers.example.com\"\n",
         mail.config
     );
     let server = home.serve_with(&config).await;

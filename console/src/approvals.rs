@@ -195,6 +195,8 @@ pub(super) fn title(proposal: &Row) -> String {
             Some(ids) if is_halt(ids.get(0)) => "Lift an emergency halt".to_owned(),
             Some(_) | None => "Lift a freeze".to_owned(),
         },
+        "screening" => "Release after compliance review".to_owned(),
+        "hold_deposit" => "Return or seizure of a deposit".to_owned(),
         "users" => "Change of users".to_owned(),
         "reinstate" => "Reinstate suspended users".to_owned(),
         kind => words(kind),
@@ -241,6 +243,8 @@ struct Approval<'a> {
     earlier: Option<Vec<Row>>,
     /// Why this user can't vote.
     hint: Option<String>,
+    /// The path of the proposal's page on the compliance server, if votes are cast there.
+    review_path: Option<String>,
     /// The approval message. Empty if voting has closed.
     message: &'a str,
     /// The users in the approval message who have a name.
@@ -393,8 +397,10 @@ pub(super) async fn proposal(
     // A form is offered only if its vote would count, so that no approver signs in vain.
     let passkeys = application.passkeys_to_use(caller);
     let hint = hint(&context, id, !passkeys.is_empty());
+    let review_path = crate::screenings::review_path(&context, id);
+    let can_sign = hint.is_none() && review_path.is_none() && !passkeys.is_empty();
     let forms = match (&to_approve.approval_message, &to_reject.approval_message) {
-        (Some(approve), Some(reject)) if hint.is_none() && !passkeys.is_empty() => {
+        (Some(approve), Some(reject)) if can_sign => {
             vec![Form::new("approve", approve), Form::new("reject", reject)]
         }
         _ => Vec::new(),
@@ -411,6 +417,7 @@ pub(super) async fn proposal(
         facts: TransferFacts::read(approval_message),
         earlier,
         hint,
+        review_path,
         message: approval_message,
         named: named.collect(),
         forms,

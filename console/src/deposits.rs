@@ -2,11 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{
-    Amount, Asset, ScreeningStatus,
-    screening::{Party, ScreeningSubject},
-    screening_status,
-};
+use strongroom_domain::{Amount, Asset, screening::ScreeningSubject};
 use strongroom_projections::{DEPOSITS, Filter, Row};
 
 use crate::{
@@ -93,13 +89,7 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     }
     let Ok(id) = row.text("deposit").parse() else { return false };
     let about = ScreeningSubject::Deposit(id);
-    match context.state(|state| screening_status(state, &about, context.now)) {
-        Ok(ScreeningStatus::Refused(_)) => true,
-        Ok(ScreeningStatus::Waits(waits)) => {
-            waits.into_iter().any(|(_, party)| party == Party::Human)
-        }
-        Ok(ScreeningStatus::Clear) | Err(_) => false,
-    }
+    context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
 }
 
 pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {

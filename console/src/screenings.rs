@@ -3,6 +3,13 @@
 
 use askama::Template;
 use strongroom_api::rest::Problem;
+use strongroom_domain::{
+    ProposalId, ScreeningStatus, State, Timestamp,
+    governance::Role,
+    proposal::Subject,
+    screening::{Party, ScreeningSubject},
+    screening_status,
+};
 use strongroom_projections::{DEPOSITS, Filter, Row, SCREENINGS};
 
 use crate::{
@@ -50,6 +57,42 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         listing,
     };
     context.page("Screenings", &page)
+}
+
+/// Returns `true` if a transfer or deposit is in the compliance server's review queue.
+pub(super) fn awaits_review(state: &State, about: &ScreeningSubject, now: Timestamp) -> bool {
+    match screening_status(state, about, now) {
+        Ok(ScreeningStatus::Refused(_)) => true,
+        Ok(ScreeningStatus::Waits(waits)) => waits.values().any(|party| *party == Party::Human),
+        Ok(ScreeningStatus::Clear) | Err(_) => false,
+    }
+}
+
+/// Returns the path of the compliance server's page for a proposal that decides a manual review.
+///
+/// Returns `None` for other proposals. They include the manual clearing of a check whose service is
+/// down, which must work without the compliance server.
+pub(super) fn review_path(context: &PageContext, proposal: ProposalId) -> Option<String> {
+    context.state(|state| {
+        let subject = &state.proposals.get(&proposal)?.votes()?.opened.subject;
+        let about = if let Subject::Screening(screening) = subject {
+            screening.about.clone()
+        } else if let Subject::HoldDeposit(hold) = subject {
+            ScreeningSubject::Deposit(hold.deposit)
+        } else {
+            return None;
+        };
+        let id = match &about {
+            ScreeningSubject::Transfer(id) => id.0,
+            ScreeningSubject::Deposit(id) => id.0,
+            ScreeningSubject::Address { .. } => return None,
+        };
+        awaits_review(state, &about, context.now).then(|| format!("/reviews/{id}/{proposal}"))
+    })
+}
+
+pub(super) fn is_compliance_officer(context: &PageContext) -> bool {
+    context.caller.roles.contains(&Role::Compliance)
 }
 
 fn verdict_cell(row: &Row) -> Markup {

@@ -11,7 +11,7 @@ use super::NETWORK;
 fn reads(strongroom: &Deployment, browser: &Browser, pages: &[(&str, &str)]) {
     for (path, heading) in pages {
         browser.goto(&strongroom.server.page(path));
-        browser.await_text("h1", heading);
+        browser.await_text(".head", heading);
         browser.assert_fits();
     }
 }

@@ -1,5 +1,6 @@
 // Verifies receipts (C2SP tlog-proof) against a witness policy (C2SP tlog-policy), like
 // tools/verify/check_receipt.py, except for ML-DSA signatures, which browsers can't verify yet.
+// tools/verify/check_reserves.html must work as a single file, so it contains a copy of this one.
 
 const HEADER = "c2sp.org/tlog-proof@v1";
 const [ED25519, COSIGNATURE] = [1, 4];

@@ -126,6 +126,10 @@ pub struct Transparency {
     /// Whether anyone may read log entries without authenticating. Otherwise, only auditors and
     /// regulators can. Entries contain IDs and event types, but no payloads. Default: `false`.
     pub public_entries: bool,
+    /// Whether anyone may open `/proof-of-reserves`, where clients verify their balances. It shows
+    /// the totals of exported proofs unless they are hidden, auditors' remarks on them, and the
+    /// witness policy. Default: `false`.
+    pub public_reserves: bool,
 }
 
 /// The console's origin and the trusted reverse proxies.
@@ -162,7 +166,8 @@ pub struct ConsoleConfig {
 /// `javascript:`.
 fn link_origin<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     let reason = "write only the scheme and the host, like https://officers.example";
-    let url = strongroom_secrets::confidential_url(&String::deserialize(deserializer)?);
+    let url: Option<reqwest::Url> =
+        strongroom_secrets::confidential_url(&String::deserialize(deserializer)?);
     let url = url.filter(|url| url.path() == "/").ok_or_else(|| D::Error::custom(reason))?;
     Ok(Some(url.origin().ascii_serialization()))
 }

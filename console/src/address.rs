@@ -73,6 +73,11 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose_hold_deposit",
             "stop_transfer",
             "read_reconciliation",
+            "propose_prove_reserves",
+            "seal_reserves",
+            "abort_reserves",
+            "remark_reserves",
+            "read_published_reserves",
         ],
     ),
 ];

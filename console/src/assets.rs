@@ -25,16 +25,6 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("plex-mono.woff2", FONT, include_bytes!("assets/plex-mono.woff2")),
 ];
 
-/// The standalone page with which clients verify a proof of reserves. The console's reserves page
-/// reuses its script.
-const CLIENTS_PAGE: &str = include_str!("../../tools/verify/check_reserves.html");
-
-fn reserves_script() -> &'static str {
-    let script = CLIENTS_PAGE.split_once("<script>");
-    let script = script.and_then(|(_, rest)| rest.split_once("</script>"));
-    script.map_or("", |(script, _)| script)
-}
-
 const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const FONT: &str = "font/woff2";
@@ -43,14 +33,10 @@ const FONT: &str = "font/woff2";
 /// life of a script served by an attacker.
 const CACHE_CONTROL: &str = "max-age=86400, immutable";
 
-fn files() -> impl Iterator<Item = (&'static str, &'static str, &'static [u8])> {
-    FILES.iter().copied().chain([("reserves.js", SCRIPT, reserves_script().as_bytes())])
-}
-
 /// The cache-busting prefix of every file name. It is a single hash of all files, because they
 /// reference each other.
 static PREFIX: LazyLock<String> = LazyLock::new(|| {
-    let hash = files().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content));
+    let hash = FILES.iter().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content));
     format!("{:.12}-", hex::encode(hash.finalize()))
 });
 
@@ -63,7 +49,9 @@ pub fn path(name: &str) -> String {
 /// produces it.
 pub async fn serve(Path(name): Path<String>) -> Response {
     let name = name.strip_prefix(PREFIX.as_str());
-    let Some((_, media_type, content)) = files().find(|(file, ..)| Some(*file) == name) else {
+    let Some((_, media_type, content)) =
+        FILES.iter().copied().find(|(file, ..)| Some(*file) == name)
+    else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let headers = [(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, CACHE_CONTROL)];
@@ -77,12 +65,11 @@ pub async fn serve(Path(name): Path<String>) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use super::{FONT, files, reserves_script};
+    use super::{FILES, FONT};
 
     #[test]
     fn no_file_asks_another_server_for_anything() {
-        assert!(reserves_script().contains("function compare("));
-        for (name, _, content) in files().filter(|(_, kind, _)| *kind != FONT) {
+        for (name, _, content) in FILES.iter().filter(|(_, kind, _)| *kind != FONT) {
             let content = std::str::from_utf8(content).unwrap();
             let content = content.replace("http://www.w3.org/2000/svg", "");
             for word in

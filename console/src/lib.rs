@@ -64,6 +64,7 @@ mod reconciliation;
 mod reference;
 mod regulator;
 mod reserves;
+pub mod reserves_check;
 mod rotation;
 mod screenings;
 mod search;
@@ -171,6 +172,7 @@ static PAGES: &[PageRoute] = &[
     // All sections link to entries of the log.
     page("", "", "/receipts", || get(receipts::files)),
     page("", "", "/receipts/{position}", || get(receipts::entry)),
+    page("", "", "/proof-of-reserves", || get(reserves_check::page)),
     page("", "", "/reference", || get(reference::page)),
     page("", "", "/sign-in", || get(sign_in::sign_in)),
     page("", "", "/enroll", || get(sign_in::enroll)),

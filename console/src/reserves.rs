@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{Amount, Asset, reserves::Total};
+use strongroom_domain::{Amount, Asset, governance::Role, reserves::Total};
 use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
 
 use crate::{
@@ -29,8 +29,37 @@ struct Reserves<'a> {
     sealed: Option<Sealed<'a>>,
     /// The proof in progress.
     open: Option<&'a Row>,
+    /// The proposal to start a proof, while it awaits its quorum.
+    proposed: Option<&'a Row>,
     proofs: &'a [Row],
     remarks: Vec<Row>,
+}
+
+impl Reserves<'_> {
+    fn can_start(&self) -> bool {
+        self.open.is_none() && self.proposed.is_none() && self.context.may("propose_prove_reserves")
+    }
+
+    /// Returns the remarks that this user's roles may record, each with its label.
+    fn remark_choices(&self) -> Vec<(&'static str, &'static str)> {
+        let has_role =
+            |roles: [Role; 2]| roles.iter().any(|role| self.context.caller.roles.contains(role));
+        let mut choices = Vec::new();
+        if has_role([Role::Officer, Role::Initiator]) {
+            choices.push(("delivered", "Every client has received their file"));
+        }
+        if has_role([Role::Auditor, Role::Regulator]) {
+            choices.push(("confirmed", "I have recomputed the proof, and confirm it"));
+            choices.push(("disputed", "I dispute the proof"));
+        }
+        choices.retain(|_| self.context.may("remark_reserves"));
+        choices
+    }
+}
+
+/// Returns the number of wallets whose keys haven't signed for an open proof.
+fn unsigned_wallets(proof: &Row) -> u64 {
+    proof.get("unproven").as_u64().unwrap_or_default()
 }
 
 /// A proof of reserves that has been published.
@@ -79,7 +108,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let sealed = rows.iter().find(|row| row.text("state") == SEALED);
     let sealed = sealed.map(|row| Sealed::new(&context, row)).transpose()?;
     let open = rows.iter().find(|row| ["open", "committed"].contains(&row.text("state")));
-    let page = Reserves { context: &context, sealed, open, proofs: &rows, remarks };
+    let proposed = context.proposals.iter().find(|row| row.text("kind") == "prove_reserves");
+    let page = Reserves { context: &context, sealed, open, proposed, proofs: &rows, remarks };
     context.page("Proof of reserves", &page)
 }
 

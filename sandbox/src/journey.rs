@@ -840,6 +840,14 @@ impl Deployment {
         (directory.join("public"), file)
     }
 
+    /// Exports the latest proof of reserves to the data directory, from which the server serves it.
+    pub fn publish_reserves(&self) {
+        Self::reserves(self.desk.binaries.server(), &["export"], |command| {
+            self.own_files(command);
+            command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
+        });
+    }
+
     /// Requests, approves and confirms a withdrawal. Returns the transfer's details.
     pub fn withdraw(&self, payment: &Payment) -> Value {
         let transfer = self.desk.start_withdrawal(payment);

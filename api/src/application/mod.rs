@@ -66,7 +66,7 @@ pub(crate) use paging::LIST_OBJECT;
 pub use paging::{InvalidCursor, ListCursor, ListOrder, Paging};
 pub use presenter::ReasonPresenter;
 pub use proposals::proposal_kinds;
-pub use reserves::client_proof_file;
+pub use reserves::{PublishedProof, client_proof_file};
 pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
 pub use statements::AccountStatement;

@@ -2,6 +2,7 @@
 //! result. The `reserves` job does the work in between. The log calls each proof an *epoch*.
 
 use std::{
+    collections::BTreeMap,
     io::ErrorKind,
     path::{Path, PathBuf},
 };
@@ -9,11 +10,11 @@ use std::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    ClientId, Command, Digest,
+    Asset, ClientId, Command, Digest, State,
     governance::Role,
-    reserves::{self, Remark},
+    reserves::{self, Remark, Total},
 };
-use strongroom_projections::{Filter, Page, RESERVES};
+use strongroom_projections::{Filter, Page, RESERVE_REMARKS, RESERVES, Row};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
@@ -130,6 +131,96 @@ impl Application {
             proof.ok_or_else(|| ApiError::Missing(reasons::reserves_proof_omits_client(epoch)))?;
         Ok(ReservesProof { object: "reserves_proof", client_id: client.0, epoch, proof, receipt })
     }
+}
+
+/// How many of the newest sealed proofs are searched for one that has been exported.
+const MAX_UNEXPORTED: u32 = 20;
+/// The most confirmations, and the most disputes, that are published with a proof.
+const MAX_PUBLISHED_REMARKS: u32 = 3;
+
+/// The public part of a proof of reserves, against which a client's browser verifies their file.
+#[derive(Serialize)]
+pub struct PublishedProof {
+    /// The receipt of the seal, followed by those of auditors' remarks (C2SP tlog-proof). If the
+    /// totals are hidden, it is only the receipt of their commitments.
+    pub receipts: String,
+    /// The log's witness policy (C2SP tlog-policy).
+    pub policy: String,
+    /// The number of decimals of each asset, because the seal has only base units.
+    pub decimals: BTreeMap<Asset, u8>,
+}
+
+impl Application {
+    /// Returns the public part of a proof, by default of the newest. A proof counts as published
+    /// once the operator has exported it to the data directory. This performs no authorization
+    /// check.
+    pub async fn published_proof(
+        &self,
+        epoch: Option<u32>,
+    ) -> Result<Option<PublishedProof>, ApiError> {
+        let Ok(custody) = self.custody() else { return Ok(None) };
+        let mut sealed = Filter::equals("state", "sealed");
+        sealed.cells.extend(epoch.map(|epoch| ("epoch", epoch.into())));
+        let newest = Page::newest(MAX_UNEXPORTED);
+        let (rows, _) = self.read(move |view| view.page(&RESERVES, &sealed, newest)).await?;
+        for row in rows {
+            let epoch: u32 = self.stop_if_corrupt(row.read("epoch"))?;
+            let public = custody.reserves_directory.join(epoch.to_string()).join("public");
+            if is_exported(public.join("epoch.receipt")).await {
+                // Only an export with open totals has this file.
+                let shows_totals = is_exported(public.join("epoch.json")).await;
+                return self.publish(&row, epoch, shows_totals).await.map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Creates new receipts, because the exported one no longer meets the witness policy once the
+    /// witnesses change.
+    async fn publish(
+        &self,
+        proof: &Row,
+        epoch: u32,
+        shows_totals: bool,
+    ) -> Result<PublishedProof, ApiError> {
+        // With hidden totals, the first event holds their commitments, and the seal that follows it
+        // isn't disclosed.
+        let sealed_at = self.stop_if_corrupt(proof.read("closed_entry"))?;
+        let mut receipts = self.receipt(sealed_at, Some(1)).await?;
+        let mut decimals = BTreeMap::new();
+        // A remark is free text, which could quote the hidden totals.
+        if shows_totals {
+            for position in self.witnessed_remarks(epoch).await? {
+                receipts += &self.receipt(position, Some(1)).await?;
+            }
+            let totals: BTreeMap<Asset, Total> = self.stop_if_corrupt(proof.read("totals"))?;
+            let tokens = self.bus().read(State::tokens);
+            let known = |asset| Some((asset, tokens.decimals(asset)?));
+            decimals.extend(totals.into_keys().filter_map(known));
+        }
+        Ok(PublishedProof { receipts, policy: self.witness_policy()?, decimals })
+    }
+
+    /// Returns the positions of the newest confirmations and disputes of a proof. They are limited
+    /// separately, so that confirmations can't displace a dispute.
+    async fn witnessed_remarks(&self, epoch: u32) -> Result<Vec<u64>, ApiError> {
+        let witnessed = self.checkpoint()?.head.size;
+        let mut positions = Vec::new();
+        for remark in ["disputed", "confirmed"] {
+            let mut filter = Filter::equals("remark", remark);
+            filter.cells.push(("epoch", epoch.into()));
+            let newest = Page::newest(MAX_PUBLISHED_REMARKS);
+            let (rows, _) =
+                self.read(move |view| view.page(&RESERVE_REMARKS, &filter, newest)).await?;
+            positions.extend(rows.iter().map(Row::position));
+        }
+        positions.retain(|position| *position <= witnessed);
+        Ok(positions)
+    }
+}
+
+async fn is_exported(path: PathBuf) -> bool {
+    tokio::fs::try_exists(path).await.unwrap_or_default()
 }
 
 /// The proof of reserves to seal.

@@ -64,6 +64,8 @@ const STRICT_ROLES: [Role; 2] = [Role::Administrator, Role::Regulator];
 
 /// The operation that returns log entries, which the configuration can make public.
 const READ_ENTRIES: &str = "read_entry_bundle";
+/// The operation that serves the clients' proof-of-reserves page, which can be made public too.
+const READ_PUBLISHED_RESERVES: &str = "read_published_reserves";
 
 /// Authorization settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
@@ -76,11 +78,15 @@ pub struct AuthorizationConfig {
     /// and can't be set here.
     #[serde(skip)]
     pub public_entries: bool,
+    /// Whether unauthenticated callers may open the clients' proof-of-reserves page. This is copied
+    /// from `[transparency]`, and can't be set here.
+    #[serde(skip)]
+    pub public_reserves: bool,
 }
 
 impl Default for AuthorizationConfig {
     fn default() -> Self {
-        Self { tokens_skip_step_up: true, public_entries: false }
+        Self { tokens_skip_step_up: true, public_entries: false, public_reserves: false }
     }
 }
 
@@ -227,6 +233,9 @@ impl Authorization {
         let mut permissions: BTreeMap<_, _> = permissions.into_iter().collect();
         if settings.public_entries {
             permissions.insert(READ_ENTRIES, Permission::public());
+        }
+        if settings.public_reserves {
+            permissions.insert(READ_PUBLISHED_RESERVES, Permission::public());
         }
         Self { settings, permissions }
     }

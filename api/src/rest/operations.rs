@@ -202,6 +202,7 @@ static OTHERS: &[Other] = &[
     ("read_prices", READER, &[]),
     ("read_discrepancies", READER, &[("GET", "/reconciliation")]),
     ("read_reserves", READER, &[("GET", "/compliance/reserves")]),
+    ("read_published_reserves", READER, &[("GET", "/proof-of-reserves")]),
     ("read_name_requests", READER, &[]),
     (
         "read_controls",

@@ -137,6 +137,11 @@ impl ServerProcess {
         self.add(&format!("\n[console]\ncompliance_server = \"http://localhost:{port}\"\n"));
     }
 
+    /// From its next start on, the server serves the clients' proof-of-reserves page to anyone.
+    pub fn make_reserves_public(&self) {
+        self.add("\n[transparency]\npublic_reserves = true\n");
+    }
+
     /// Replaces the lines of `[timing]` in the configuration, which the next start reads.
     pub fn set_timing(&self, lines: &str) {
         let path = self.directory.join("strongroom.toml");

@@ -125,7 +125,8 @@ async fn open_log(
 
 fn authorization(config: &Config) -> Authorization {
     let public_entries = config.transparency.public_entries;
-    let settings = AuthorizationConfig { public_entries, ..config.authorization };
+    let public_reserves = config.transparency.public_reserves;
+    let settings = AuthorizationConfig { public_entries, public_reserves, ..config.authorization };
     Authorization::new(settings, operations::permissions())
 }
 

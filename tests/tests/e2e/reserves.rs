@@ -47,12 +47,7 @@ fn the_api_serves_a_proof_once_it_is_exported(strongroom: &Deployment, exported:
     let early = desk.initiator().get(&path);
     assert_eq!(early.status, 404, "{early:?}");
 
-    let mut export = desk.binaries.server();
-    export.args(["reserves", "export", "--config"]).arg(strongroom.server.config());
-    export.arg("--user-config").arg(desk.institution.officer.config(&desk.url));
-    let output = export.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-
+    strongroom.publish_reserves();
     let served = desk.initiator().get(&path).ok();
     assert_eq!(served["epoch"], 1);
     assert!(text(&served, "proof").contains(client), "{served}");
@@ -69,6 +64,33 @@ fn the_api_serves_a_proof_once_it_is_exported(strongroom: &Deployment, exported:
     assert_eq!(code, 0, "{report}");
 }
 
+/// The newest proof hides its totals. The page doesn't show it before it is exported.
+fn the_clients_page_keeps_totals_hidden(strongroom: &Deployment) {
+    let desk = &strongroom.desk;
+    let remark = json!({ "epoch": 2, "remark": "disputed", "reason": "250 USDX is too little" });
+    desk.auditor().post("/reserves/remarks", &remark).ok();
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    let page = strongroom.server.page("/proof-of-reserves");
+    // The operator hasn't made it public.
+    browser.goto(&page);
+    browser.await_path("/sign-in");
+    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.auditor.id), "eve");
+    browser.goto(&page);
+    browser.await_text("#subtitle", "Proof 1");
+    strongroom.publish_reserves();
+    browser.goto(&page);
+    browser.await_text("#checks", "This proof hides its totals");
+    let disclosed = browser.look(
+        "const { receipts } = JSON.parse(document.querySelector('#published').textContent);
+         return receipts.match(/^extra .*/gm).map((line) => atob(line.slice(6))).join()",
+    );
+    let disclosed = disclosed.as_str().unwrap();
+    assert!(disclosed.contains("commitments"), "{disclosed}");
+    assert!(!disclosed.contains("owed") && !disclosed.contains("USDX"), "{disclosed}");
+    browser.close(&[]);
+}
+
 fn check_in_browser(strongroom: &Deployment, directory: &Path, file: &str) {
     let browser = Browser::open(Window::DESK);
     browser.goto(&format!("file://{}", shown(&directory.join("check.html"))));
@@ -76,11 +98,14 @@ fn check_in_browser(strongroom: &Deployment, directory: &Path, file: &str) {
     let text = std::fs::read_to_string(file).unwrap();
     let empty = strongroom.root.join("empty.jsonl");
     std::fs::write(&empty, text.lines().next().unwrap()).unwrap();
-    browser.await_shown("#client-file").write(&shown(&empty));
-    browser.await_text("#client-result", "it has no balance of yours");
-    browser.await_shown("#client-file").write(file);
-    browser.await_text("#client-result", "Your balances are in the totals");
-    browser.await_shown("#client-expected").write("bitcoin/btc=0.5");
+    browser.find("#client-file").unwrap().write(&shown(&empty));
+    browser.await_text("#client-result", "It has no balance of yours");
+    browser.find("#client-file").unwrap().write(file);
+    browser.await_text("#client-result", "Your balances are included");
+    browser.await_text("#checks", "The proof is authentic");
+    browser.click_on("Compare with your own records");
+    browser.fill("The balances that you expect", "bitcoin/btc=0.5");
+    browser.click_on("Compare");
     browser.await_text("#client-result", "the liabilities include 0 for you");
     browser.close(&[]);
 }
@@ -103,6 +128,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let (directory, file) = strongroom.prove_reserves();
     the_api_serves_a_proof_once_it_is_exported(&strongroom, &file);
     let (published, own) = strongroom.hide_reserves();
+    the_clients_page_keeps_totals_hidden(&strongroom);
     for directory in [&directory, &published] {
         nothing_published_shows_an_address(directory);
         the_file_of_a_house_account_fails(
@@ -117,7 +143,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let remark = json!({ "epoch": 1, "remark": "confirmed", "reason": "derived again" });
     auditor.post("/reserves/remarks", &remark).ok();
     auditor
-        .wait("/reserve-remarks", TIMEOUT, |remarks| remarks["data"][0]["remark"] == "confirmed");
+        .wait("/reserve-remarks", TIMEOUT, |remarks| remarks["data"][1]["remark"] == "confirmed");
     strongroom.server.stop();
 
     let receipt = directory.join("epoch.receipt");

@@ -30,6 +30,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
     let _ = strongroom.server.monitor();
     let compliance_port = port_or_another(COMPLIANCE_PORT);
     strongroom.server.link_compliance_console(compliance_port);
+    strongroom.server.make_reserves_public();
     let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     let _prices = strongroom.follow_test_prices();
     strongroom.enroll_observer(FAST_OBSERVER_POLL);
@@ -257,6 +258,9 @@ fn prove_reserves(strongroom: &mut Deployment) {
         &format!("{deposits} deposits and {wallets} wallet balances, by the observer"),
     );
     check_as_client(&public, &file);
+    strongroom.publish_reserves();
+    let page = strongroom.server.page("/proof-of-reserves");
+    show("published", &format!("{page}, which checks {}", file.display()));
 }
 
 /// Checks a client's file with the script in the published directory.

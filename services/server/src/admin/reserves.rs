@@ -8,6 +8,7 @@
 //! this module, `hidden` is the hash of those commitments.
 
 use std::{
+    collections::BTreeMap,
     fmt::Display,
     fs::{self, OpenOptions},
     io::{self, Write as _},
@@ -17,11 +18,15 @@ use std::{
 use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_api::{application::client_proof_file, config::Config};
+use strongroom_api::{
+    application::{PublishedProof, client_proof_file},
+    config::Config,
+};
 use strongroom_chains::wallet_lines;
 use strongroom_cli::ExtraUserConfigFile;
+use strongroom_console::reserves_check::standalone_page;
 use strongroom_domain::{
-    Bytes, Event, LogId, RecordedEntry, State,
+    Asset, Bytes, Event, LogId, RecordedEntry, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
 };
 use strongroom_eventlog::{
@@ -44,11 +49,10 @@ use crate::{
 
 /// The subdirectory of an exported proof that may be published.
 const PUBLIC: &str = "public";
-/// The standalone verifiers that are published with a proof.
-const CHECKERS: [(&str, &str); 3] = [
+/// The verifier scripts that are published with a proof.
+const CHECKERS: [(&str, &str); 2] = [
     ("check.py", include_str!("../../../../tools/verify/check_reserves.py")),
     ("check_receipt.py", include_str!("../../../../tools/verify/check_receipt.py")),
-    ("check.html", include_str!("../../../../tools/verify/check_reserves.html")),
 ];
 
 #[derive(Subcommand)]
@@ -164,11 +168,17 @@ impl ReservesExport {
         // be disclosed. Otherwise the seal is the first event.
         let receipt =
             wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
+        let policy = wait_for(server_client.get_text("/log/policy"))?;
         let clients = write_directory(&directory, &epoch, &secret)?;
         if let Some(secret_file) = secret_file {
             secret_file.write(format!("{}\n", Digest(secret)).as_bytes())?;
         }
         let public = directory.join(PUBLIC);
+        if epoch.hidden.is_none() {
+            let proof =
+                PublishedProof { receipts: receipt.clone(), policy, decimals: epoch.decimals() };
+            write_file(&public.join("check.html"), standalone_page(&proof).as_bytes())?;
+        }
         // Written last, so that its presence marks the export as complete.
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
         let (number, count) = (epoch.facts.number, counted(clients, "client"));
@@ -235,6 +245,14 @@ impl SealedEpoch {
             manifest: open.manifest(),
             wallets: wallet_lines(before),
         })
+    }
+
+    /// Returns the number of decimals of each asset that has a tree.
+    fn decimals(&self) -> BTreeMap<Asset, u8> {
+        // A token's name is followed by its contract.
+        let entry =
+            |tree: &AssetRoot| Some((tree.asset.split(' ').next()?.parse().ok()?, tree.decimals));
+        self.assets.iter().filter_map(entry).collect()
     }
 
     /// Returns the first line of a client's file.

@@ -22,6 +22,7 @@ mod newcomer;
 mod officer;
 mod officers;
 mod policy;
+mod reserves;
 mod review;
 mod security;
 mod stuck;

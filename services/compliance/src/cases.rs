@@ -12,7 +12,10 @@ use crate::{
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 use strongroom_domain::{
     ClientId, Digest, Timestamp, UserId, screening::ScreeningSubject, subjects::Purpose,
 };
@@ -72,6 +75,30 @@ pub struct Case {
     pub is_closed: bool,
     /// The entries, oldest first, each with its time and commitment.
     pub entries: Vec<(Timestamp, Digest, Entry)>,
+}
+
+impl Case {
+    /// Returns the time of the first entry.
+    pub fn opened_at(&self) -> Timestamp {
+        self.entries.first().map_or(Timestamp::EPOCH, |(at, ..)| *at)
+    }
+
+    /// Returns the first note, which is the reason for opening the case.
+    pub fn suspicion(&self) -> &str {
+        let note = self.entries.iter().find_map(|(.., entry)| {
+            let CaseEvent::Noted(text) = &entry.event else { return None };
+            Some(text.as_str())
+        });
+        note.unwrap_or_default()
+    }
+
+    /// Returns the name and the commitment of each attached file, oldest first.
+    pub fn files(&self) -> impl Iterator<Item = (&str, Digest)> {
+        self.entries.iter().filter_map(|(.., entry)| {
+            let CaseEvent::Attached { file, document } = &entry.event else { return None };
+            Some((file.as_str(), *document))
+        })
+    }
 }
 
 /// One user's access to their assigned cases. All methods block on I/O.
@@ -171,6 +198,28 @@ impl Cases<'_> {
         cases.filter_map(Result::transpose).collect()
     }
 
+    /// Returns this user's cases about a client, newest first, and logs the access.
+    pub fn about(&self, client: ClientId) -> Result<Vec<Case>, StoreError> {
+        let mut cases = Vec::new();
+        for (id, _) in self.clients_by_case()?.into_iter().filter(|(_, own)| *own == client) {
+            let Some(case) = self.load(id, client)? else { continue };
+            self.store.note_read(self.user, format!("case {id}"), Purpose::Case)?;
+            cases.push(case);
+        }
+        cases.sort_by_key(|case| Reverse(case.opened_at()));
+        Ok(cases)
+    }
+
+    /// Returns the content of a file that is attached to a case, and logs the access. Fails if this
+    /// user isn't assigned to the case, or if the file belongs to another one.
+    pub fn file(&self, id: Uuid, document: Digest) -> Result<Vec<u8>, StoreError> {
+        if !self.read(id)?.files().any(|(_, own)| own == document) {
+            return no_such_case();
+        }
+        self.store.note_read(self.user, format!("file {document} of case {id}"), Purpose::Case)?;
+        self.store.private.find(document)?.map_or_else(no_such_case, |record| Ok(record.content))
+    }
+
     /// Returns a case and logs the access. Fails if this user isn't assigned to it.
     pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
         let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
@@ -252,6 +301,21 @@ mod tests {
         later.add(case, CaseEvent::Assigned([OTHER].into())).unwrap();
         assert_eq!(cases_of(OTHER).all().unwrap().len(), 2);
         assert!(cases_of(OFFICER).read(case).is_err());
+    }
+
+    #[test]
+    fn a_file_is_served_only_through_its_own_case() {
+        let directory = tempfile::tempdir().unwrap();
+        let (_, store, now) = test_stores(directory.path());
+        let cases_of = |user| Cases { store: &store, user, now };
+        let case = cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
+        cases_of(OFFICER).attach(case, "letter.pdf", b"a letter".to_vec()).unwrap();
+        let (_, document) = cases_of(OFFICER).about(CLIENT).unwrap()[0].files().next().unwrap();
+        assert_eq!(cases_of(OFFICER).file(case, document).unwrap(), b"a letter");
+        assert_eq!(cases_of(OTHER).about(CLIENT).unwrap(), []);
+        let own = cases_of(OTHER).open(CLIENT, "uses many names").unwrap();
+        assert!(cases_of(OTHER).file(case, document).is_err());
+        assert!(cases_of(OTHER).file(own, document).is_err());
     }
 
     #[test]

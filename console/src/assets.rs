@@ -20,6 +20,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
     ("approval-message.js", SCRIPT, include_bytes!("assets/approval-message.js")),
     ("receipt.js", SCRIPT, include_bytes!("assets/receipt.js")),
+    ("case-file.js", SCRIPT, include_bytes!("assets/case-file.js")),
     ("icon.svg", "image/svg+xml", include_bytes!("assets/icon.svg")),
     ("plex-sans.woff2", FONT, include_bytes!("assets/plex-sans.woff2")),
     ("plex-mono.woff2", FONT, include_bytes!("assets/plex-mono.woff2")),

@@ -76,7 +76,7 @@ impl Deployment {
         browser.create_approval_key();
         self.desk.approve_keys().expect("an approved key");
         let began = Instant::now();
-        while browser.await_text("h1", "You have").contains("no key") {
+        while browser.await_text(".head", "You have").contains("no key") {
             assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
             sleep(Duration::from_millis(200));
             browser.goto(&keys_page);

@@ -4,7 +4,6 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
-    time::Duration,
 };
 
 use serde_json::Value;
@@ -15,15 +14,12 @@ use strongroom_console::{
 };
 use strongroom_domain::{Address, Amount, Digest, State, Tokens, policy::Label};
 use strongroom_sanctions::{Entry, File};
-use tokio::time::timeout;
 
 use super::{Site, reviews::WaitingPayment};
 use crate::names::{read_list_file, rules};
 
 /// How many of the client's latest deposits or withdrawals are summarized.
 const MAX_PAST_PAYMENTS: usize = 50;
-/// Kept short, because officers can decide without the client's history.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A cache of each list's entries by address, because parsing a large list takes seconds.
 #[derive(Default)]
@@ -45,8 +41,9 @@ impl EntriesOfFile {
     }
 }
 
+/// Puts the names first, because officers recognize a party by them.
 fn describe(entry: &Entry) -> String {
-    let parts = [&entry.id].into_iter().chain(&entry.names).chain([&entry.reason]);
+    let parts = entry.names.iter().chain([&entry.reason, &entry.id]);
     parts.filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join(" · ")
 }
 
@@ -55,7 +52,7 @@ pub(super) struct ListedAddress {
     pub(super) address: Address,
     pub(super) list: Label,
     pub(super) published: Markup,
-    /// The entry's ID, names and reason, or why they can't be shown.
+    /// The entry's names, reason and ID, or why they can't be shown.
     pub(super) entry: String,
 }
 
@@ -92,12 +89,11 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
     };
     let client = payment.details.client;
     let path = format!("/api/v1/{list}&client_id={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
-    let report = timeout(REPORT_TIMEOUT, site.custody.report(&path)).await;
-    let report = report.ok().and_then(Result::ok).unwrap_or_default();
+    let report = site.report(&path).await;
     let tokens = site.custody.read(State::tokens);
     let rows = report.get("data").and_then(Value::as_array);
     let summary = rows.and_then(|rows| summarize(&tokens, payment, rows));
-    summary.unwrap_or_else(|| "Unknown, because the custody server didn’t say.".to_owned())
+    summary.unwrap_or_else(|| "Unknown, because the custody server didn’t respond.".to_owned())
 }
 
 /// Returns the summary sentence, or `None` if a row is malformed.

@@ -1,127 +1,231 @@
-//! `/reviews/{payment}`: the page on which compliance officers decide on a payment.
-//!
-//! The first officer chooses an outcome and gives a reason. This server stores the reason, and
-//! proposes the decision with the reason's commitment. Each officer then signs the proposal's
-//! approval message with their own passkey. This server only relays the signatures, so it can't
-//! forge one.
+//! `/reviews/{payment}`: the page on which compliance officers read the evidence about a payment,
+//! and propose or approve a decision. [`super::proposals`] handles its forms.
 
 use std::collections::BTreeSet;
 
 use askama::Template;
 use axum::{
-    Json,
     extract::Path,
     response::{IntoResponse as _, Redirect, Response},
 };
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_chains::parse_address;
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_api::rest::Problem;
 use strongroom_console::{
     escape::Markup,
-    format::{copyable_address, full_amount, network_name, short_id, time, user, value},
+    format::{self, explorer_link, full_amount, value},
 };
 use strongroom_domain::{
-    Bytes, Digest, ProposalId, State, Timestamp, UserId,
-    approval_key::VoteEvidence,
+    Address, Digest, ProposalId, State, Timestamp, UserId,
     approval_message::{self, Vote},
     can_vote,
+    clients::ClientStatus,
     deposit::HeldOutcome,
     proposal::{Subject, Votes},
     proposal_context,
     reason::ReasonRenderer,
-    screening::{ScreeningCheck, ScreeningSubject},
-    subjects::Purpose,
 };
 use uuid::Uuid;
 
 use super::{
-    Officer, START, Site,
-    background::{ListedAddress, list_naming, listed_address, usual_payments},
+    Officer, START,
+    background::usual_payments,
+    evidence::{OfficerReason, PaymentFindings, read_findings},
     passkey::passkeys,
-    reviews::{WaitingPayment, check_name, open_payment, readable, waiting_payment},
+    proposals::{find_payment, open_decisions},
+    reviews::{WaitingPayment, check_name},
+    timeline::{ReportedTimes, Step, steps},
+    users::UserDirectory,
 };
-use crate::{
-    payment::{Payment, topic_of},
-    private::{Dated, Kind, Record, StoreError},
-};
-
-/// The maximum number of reasons on the page.
-const MAX_REASONS: usize = 20;
+use crate::payment::topic_of;
 
 #[derive(Template)]
 #[template(path = "decision.html")]
 struct DecisionPage {
     id: Uuid,
+    now: Timestamp,
     payment: WaitingPayment,
     amount: Markup,
     /// The fiat value, such as `28,864 USD`, or `None` without a current price.
     worth: Option<String>,
-    network: String,
-    addresses: Vec<Markup>,
+    status: Option<ClientStatus>,
     usually: String,
     findings: PaymentFindings,
+    steps: Vec<Step>,
+    users: UserDirectory,
     /// `None` until an officer has proposed a decision.
     proposed: Option<ProposedDecision>,
-    /// The verb of the page's question, if the proposal holds the deposit.
-    hold_verb: Option<&'static str>,
     approver: UserId,
     /// The officer's passkeys as JSON. `None` if they have none for this server.
     passkeys: Option<String>,
+}
+
+impl DecisionPage {
+    fn title(&self) -> &'static str {
+        match &self.proposed {
+            Some(proposed) => proposed.outcome.title(),
+            None if self.payment.is_deposit() => "Held deposit",
+            None => "Held withdrawal",
+        }
+    }
+
+    /// Returns the reason to which the approval message commits. Other stored reasons must not be
+    /// presented as the proposal's.
+    fn signed_reason(&self) -> Option<&OfficerReason> {
+        let record = self.proposed.as_ref()?.record;
+        let mut reasons = self.findings.reasons.iter();
+        reasons.find(|(commitment, ..)| *commitment == record).map(|(.., reason)| reason)
+    }
+
+    /// Returns a deposit's txid. A balance deposit has none: its locator is `block#address#asset`.
+    fn txid(&self) -> Option<&str> {
+        let locator = self.payment.details.locator.as_deref()?;
+        locator.split([':', '#']).next().filter(|_| locator.matches('#').count() < 2)
+    }
+
+    fn explorer(&self) -> Markup {
+        explorer_link(self.payment.details.network, self.txid().unwrap_or_default())
+    }
+
+    fn can_sign(&self) -> bool {
+        let is_eligible = |proposed: &ProposedDecision| proposed.hindrance.is_none();
+        self.passkeys.is_some() && self.proposed.as_ref().is_some_and(is_eligible)
+    }
 }
 
 #[derive(Template)]
 #[template(path = "decided.html")]
 struct NothingToDecide;
 
-/// What only this server knows about a payment.
-struct PaymentFindings {
-    client: Markup,
-    /// A withdrawal's beneficiary, as declared by the client.
-    payee: Option<String>,
-    listed: Vec<ListedAddress>,
-    /// The list entries whose names resemble the client's.
-    similar_names: Vec<String>,
-    checks: Vec<OpenCheck>,
-    /// Newest first.
-    reasons: Vec<ShownReason>,
+/// What happens to a payment once a proposal is approved.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    ReleaseDeposit,
+    ReleaseWithdrawal,
+    Return,
+    Seize,
 }
 
-struct OpenCheck {
-    check: ScreeningCheck,
-    name: String,
-    /// The check's findings. Empty if there is no record.
-    evidence: String,
-}
+impl Outcome {
+    const fn title(self) -> &'static str {
+        match self {
+            Self::ReleaseDeposit => "Release of a held deposit",
+            Self::ReleaseWithdrawal => "Release of a held withdrawal",
+            Self::Return => "Return of a held deposit",
+            Self::Seize => "Seizure of a held deposit",
+        }
+    }
 
-/// The content of a [`Kind::Reason`] record.
-#[derive(Serialize, Deserialize)]
-struct OfficerReason {
-    reason: String,
-    author: UserId,
-    /// The commitments of the checks' findings at that time.
-    evidence: Vec<Digest>,
-}
+    const fn noun(self) -> &'static str {
+        match self {
+            Self::ReleaseDeposit | Self::ReleaseWithdrawal => "release",
+            Self::Return => "return",
+            Self::Seize => "seizure",
+        }
+    }
 
-struct ShownReason {
-    text: String,
-    author: String,
-    at: Markup,
-    /// The end of the record's commitment, which the approval message shows in full.
-    record: String,
+    const fn is_release(self) -> bool {
+        matches!(self, Self::ReleaseDeposit | Self::ReleaseWithdrawal)
+    }
+
+    /// Returns the timeline's last step.
+    pub(super) const fn result(self) -> &'static str {
+        match self {
+            Self::ReleaseDeposit => "Credited to the client, once all checks are clear",
+            Self::ReleaseWithdrawal => "The withdrawal continues, once all checks are clear",
+            Self::Return => "Set aside for the sender",
+            Self::Seize => "Set aside for an authority",
+        }
+    }
 }
 
 /// A proposed decision that is awaiting signatures.
-struct ProposedDecision {
-    id: ProposalId,
-    /// The approval message, or only the question if the officer can't sign.
+pub(super) struct ProposedDecision {
+    pub(super) id: ProposalId,
+    pub(super) outcome: Outcome,
+    /// The commitment of the proposer's reason.
+    pub(super) record: Digest,
+    /// The name of the check that a release clears.
+    check: Option<String>,
+    /// The only address to which a returned or seized deposit can be paid.
+    pays: Option<Address>,
+    /// The user who proposed it on the custody server, or `None` if this server did.
+    initiator: Option<UserId>,
+    expires_at: Timestamp,
+    approvals_needed: usize,
+    pub(super) approved_by: BTreeSet<UserId>,
+    pub(super) rejected_by: BTreeSet<UserId>,
+    pub(super) can_vote: BTreeSet<UserId>,
+    /// Whether the reader's approval would reach the quorum.
+    is_final: bool,
+    /// The approval message, or only the action if the officer can't sign.
     text: String,
     sha256: Digest,
     /// Why the officer can't sign.
     hindrance: Option<String>,
-    signed_by: Vec<String>,
-    /// What happens to the held deposit, or `None` if the proposal clears a check.
-    ending: Option<HeldOutcome>,
+}
+
+impl ProposedDecision {
+    /// Builds the approval message from this server's own verified copy of the log.
+    fn new(
+        state: &State,
+        officer: &Officer,
+        payment: &WaitingPayment,
+        (id, votes): (ProposalId, &Votes),
+    ) -> Option<Self> {
+        let opened = &votes.opened;
+        let (outcome, record, check, pays) = if let Subject::HoldDeposit(hold) = &opened.subject {
+            let outcome = match hold.ending {
+                HeldOutcome::Returned => Outcome::Return,
+                HeldOutcome::Seized => Outcome::Seize,
+            };
+            (outcome, hold.record, None, Some(hold.to.clone()))
+        } else {
+            let Subject::Screening(screening) = &opened.subject else { return None };
+            let outcome = if payment.is_deposit() {
+                Outcome::ReleaseDeposit
+            } else {
+                Outcome::ReleaseWithdrawal
+            };
+            (outcome, screening.record, Some(check_name(&screening.check)), None)
+        };
+        let refusal = can_vote(state, id, officer.user, officer.now).err();
+        let text = if refusal.is_some() {
+            approval_message::describe_action(state, votes)
+        } else {
+            let context = proposal_context(state, id).ok()?;
+            approval_message::approval(state, &context, votes, Vote::Approve, officer.user)
+        };
+        let mut eligible = opened.quorums.users();
+        eligible.retain(|user| can_vote(state, id, *user, officer.now).is_ok());
+        // A user who may vote again has an earlier vote that no longer counts.
+        let approved_by = &votes.approvals.keys().copied().collect::<BTreeSet<_>>() - &eligible;
+        let hindrance = refusal.map(|refusal| {
+            if approved_by.contains(&officer.user) {
+                return "You have approved. Other compliance officers must approve too.".to_owned();
+            }
+            format!("You can’t approve: {}.", ReasonRenderer::new(state).message(&refusal.reason))
+        });
+        let with_reader = &approved_by | &BTreeSet::from([officer.user]);
+        let service_account = officer.site.custody.service_account();
+        Some(Self {
+            id,
+            outcome,
+            record,
+            check,
+            pays,
+            initiator: Some(opened.initiator).filter(|user| *user != service_account),
+            expires_at: opened.expires_at,
+            approvals_needed: opened.quorums.approvals(),
+            is_final: hindrance.is_none() && opened.quorums.satisfied_by(&with_reader),
+            approved_by,
+            rejected_by: votes.rejections.keys().copied().collect(),
+            can_vote: eligible,
+            sha256: Digest::sha256(text.as_bytes()),
+            text,
+            hindrance,
+        })
+    }
 }
 
 #[derive(Deserialize)]
@@ -130,50 +234,18 @@ pub(super) struct DecisionPath {
     proposal: Option<String>,
 }
 
-fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
-    officer.site.custody.read(|state| waiting_payment(state, open_payment(state, id)?, officer.now))
-}
-
-fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
-    let subject = &votes.opened.subject;
-    matches!(subject, Subject::Screening(screening) if screening.about == *about)
-        || matches!(subject, Subject::HoldDeposit(hold_deposit) if ScreeningSubject::Deposit(hold_deposit.deposit) == *about)
-}
-
-/// Finds this server's open proposal about a payment. The approval message is built from its own
-/// verified copy of the log.
-fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
-    let service_account = officer.site.custody.service_account();
-    let own_ids =
-        (service_account, ProposalId(Uuid::nil()))..=(service_account, ProposalId(Uuid::max()));
-    let me = officer.user.to_string();
+/// Finds the open proposal about a payment that the URL names, or else any.
+fn proposed_decision(
+    officer: &Officer,
+    payment: &WaitingPayment,
+    wanted: Option<&str>,
+) -> Option<ProposedDecision> {
+    let wanted = wanted.and_then(|id| id.parse::<ProposalId>().ok());
     officer.site.custody.read(|state| {
-        let (id, votes) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
-            let votes = state.proposals.get(id)?.votes()?;
-            is_about(votes, about).then_some((*id, votes))
-        })?;
-        let hindrance = can_vote(state, id, officer.user, officer.now).err();
-        let text = if hindrance.is_some() {
-            approval_message::describe_action(state, votes)
-        } else {
-            let context = proposal_context(state, id).ok()?;
-            approval_message::approval(state, &context, votes, Vote::Approve, officer.user)
-        };
-        let signed_by = votes.approvals.keys().map(|signer| user(&signer.to_string(), &me));
-        let renderer = ReasonRenderer::new(state);
-        let mut hindrance = hindrance
-            .map(|refusal| format!("You can’t sign: {}.", renderer.message(&refusal.reason)));
-        if hindrance.is_some() && votes.approvals.contains_key(&officer.user) {
-            hindrance = Some("You have signed.".to_owned());
-        }
-        let sha256 = Digest::sha256(text.as_bytes());
-        let signed_by = signed_by.collect();
-        let ending = if let Subject::HoldDeposit(hold_deposit) = &votes.opened.subject {
-            Some(hold_deposit.ending)
-        } else {
-            None
-        };
-        Some(ProposedDecision { id, text, sha256, hindrance, signed_by, ending })
+        let own =
+            open_decisions(state, &officer.site).filter(|(_, about, _)| *about == payment.about);
+        let (id, _, votes) = own.min_by_key(|(id, ..)| Some(*id) != wanted)?;
+        ProposedDecision::new(state, officer, payment, (id, votes))
     })
 }
 
@@ -186,88 +258,16 @@ fn worth(state: &State, payment: &WaitingPayment, now: Timestamp) -> Option<Stri
     Some(format!("{} {currency}", value(valuation.value)))
 }
 
-/// Extracts the matches from a finding of the `names` service.
-fn similar_names(finding: &[u8]) -> Vec<String> {
-    let lines = finding.split(|byte| *byte == b'\n');
-    let matches = lines.filter_map(|line| serde_json::from_slice::<Vec<Value>>(line).ok());
-    let describe = |similar: Value| {
-        let entry = similar.get("entry")?.as_str()?;
-        Some(format!("{entry} · {}", similar.get("listed")?.as_str()?))
-    };
-    matches.flatten().filter_map(describe).collect()
-}
-
-/// Returns the officers' latest reasons for a payment, newest first. Blocks.
-fn reasons(
-    site: &Site,
-    payment: &WaitingPayment,
-    reader: UserId,
-    now: Timestamp,
-) -> Result<Vec<ShownReason>, StoreError> {
-    let topic = topic_of(&payment.about);
-    let subject = payment.details.client.into();
-    let reasons = site.store.private.contents(subject, Purpose::TravelRule, topic, Kind::Reason)?;
-    let show = |(commitment, at, reason): Dated<OfficerReason>| ShownReason {
-        text: reason.reason,
-        author: user(&reason.author.to_string(), &reader.to_string()),
-        at: time(at, now),
-        record: short_id(&commitment.to_string()),
-    };
-    Ok(reasons.into_iter().rev().take(MAX_REASONS).map(show).collect())
-}
-
-/// Collects this server's evidence about a payment, and logs the access. Blocks.
-fn read_findings(
-    site: &Site,
-    payment: &WaitingPayment,
-    reader: UserId,
-    now: Timestamp,
-) -> Result<PaymentFindings, StoreError> {
-    // Log before showing anything, so that a crash can't hide the access.
-    site.store.note_names(reader, &BTreeSet::from([payment.details.client.into()]))?;
-    let what = format!("the records of {} about {}", payment.details.client, payment.about);
-    site.store.note_read(reader, what, Purpose::TravelRule)?;
-    let mut similar = Vec::new();
-    let mut checks = Vec::new();
-    for (check, commitment) in &payment.checks {
-        let record =
-            commitment.map(|commitment| site.store.private.find(commitment)).transpose()?;
-        // Case records appear only on the case's page, to its assignees.
-        let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
-        let content = record.map(|record| record.content).unwrap_or_default();
-        similar.extend(similar_names(&content));
-        let evidence = readable(&content);
-        checks.push(OpenCheck { check: check.clone(), name: check_name(check), evidence });
-    }
-    let Payment { client, network, address, outside_addresses, .. } = &payment.details;
-    let payee = if payment.is_deposit() {
-        None
-    } else {
-        site.store.payee_name((*client, *network, address))?
-    };
-    Ok(PaymentFindings {
-        client: payment.client_name(site)?,
-        payee,
-        listed: outside_addresses
-            .iter()
-            .filter_map(|address| listed_address(site, address))
-            .collect(),
-        similar_names: similar,
-        checks,
-        reasons: reasons(site, payment, reader, now)?,
-    })
-}
-
 pub(super) async fn page(
     officer: Officer,
     Path(path): Path<DecisionPath>,
 ) -> Result<Response, Problem> {
     let Some(payment) = find_payment(&officer, &path.payment) else {
-        let page = officer.page("Nothing to decide", &NothingToDecide, "To decide");
+        let page = officer.page("No pending review", &NothingToDecide, "Review queue");
         return Ok(page.into_response());
     };
     let id = topic_of(&payment.about);
-    let proposed = proposed_decision(&officer, &payment.about);
+    let proposed = proposed_decision(&officer, &payment, path.proposal.as_deref());
     // The browser signs only if the page's URL ends with the proposal that the approval message
     // names.
     if let Some(proposed) = &proposed
@@ -275,155 +275,32 @@ pub(super) async fn page(
     {
         return Ok(Redirect::to(&format!("{START}/{id}/{}", proposed.id)).into_response());
     }
-    let reader = officer.user;
-    let now = officer.now;
+    let Officer { site, user: reader, now, .. } = &officer;
+    let (reader, now) = (*reader, *now);
     let payment_copy = payment.clone();
-    let findings =
-        officer.site.run(move |site| read_findings(site, &payment_copy, reader, now)).await?;
-    let usually = usual_payments(&officer.site, &payment).await;
-    let tokens = officer.site.custody.read(State::tokens);
-    let addresses = payment.details.outside_addresses.iter();
+    let (findings, usually, times, users) = tokio::join!(
+        site.run(move |site| read_findings(site, &payment_copy, reader, now)),
+        usual_payments(site, &payment),
+        ReportedTimes::fetch(site, &payment, proposed.as_ref()),
+        officer.users(),
+    );
+    let findings = findings?;
+    let tokens = site.custody.read(State::tokens);
     let keys = passkeys(&officer);
-    let ending = proposed.as_ref().and_then(|proposed| proposed.ending);
-    let hold_verb = ending.map(|ending| match ending {
-        HeldOutcome::Returned => "Send back",
-        HeldOutcome::Seized => "Give an authority",
-    });
     let page = DecisionPage {
         id,
+        now,
         amount: full_amount(&tokens, payment.details.amount, payment.details.asset),
-        worth: officer.site.custody.read(|state| worth(state, &payment, now)),
-        network: network_name(payment.details.network),
-        addresses: addresses.map(|address| copyable_address(address.as_str())).collect(),
+        worth: site.custody.read(|state| worth(state, &payment, now)),
+        status: site.custody.read(|state| state.clients.status(payment.details.client).cloned()),
+        steps: steps(&payment, &findings, proposed.as_ref(), &times, &users),
         payment,
         usually,
         findings,
+        users,
         proposed,
-        hold_verb,
         approver: reader,
         passkeys: (!keys.is_empty()).then(|| Value::from(keys).to_string()),
     };
-    Ok(officer.page("Decide about a transfer", &page, "To decide").into_response())
-}
-
-/// The form that the first officer submits.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct DecisionForm {
-    what: ChosenOutcome,
-    /// The check that the page offered to clear.
-    check: ScreeningCheck,
-    reason: String,
-    #[serde(default)]
-    return_to: String,
-    #[serde(default)]
-    authority_address: String,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum ChosenOutcome {
-    Wait,
-    Clear,
-    Returned,
-    Seized,
-}
-
-impl DecisionForm {
-    /// Returns the proposal's subject, or `None` if the payment should keep waiting.
-    fn subject(
-        &self,
-        site: &Site,
-        payment: &WaitingPayment,
-        record: Digest,
-    ) -> Result<Option<Value>, ApiError> {
-        let about = &payment.about;
-        let (ending, to) = match self.what {
-            ChosenOutcome::Wait => return Ok(None),
-            ChosenOutcome::Clear => {
-                let screening = json!({ "about": about, "check": self.check, "record": record });
-                return Ok(Some(json!({ "screening": screening })));
-            }
-            ChosenOutcome::Returned => ("returned", self.return_to.trim()),
-            ChosenOutcome::Seized => ("seized", self.authority_address.trim()),
-        };
-        // The custody server validates the address too, but it must never receive a name that was
-        // typed into this field.
-        let to = parse_address(payment.details.network, to);
-        let to = to.map_err(|error| ApiError::Address(error.to_string()))?;
-        if let Some(list) = list_naming(site, &to) {
-            let reason = format!(
-                "this address is on the list “{list}”, so it can't be paid: use another one, or let the deposit wait"
-            );
-            return Err(ApiError::Malformed(reason));
-        }
-        let hold_deposit =
-            json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
-        Ok(Some(json!({ "hold_deposit": hold_deposit })))
-    }
-}
-
-/// Stores the officer's reason and proposes the chosen outcome.
-pub(super) async fn decide(
-    officer: Officer,
-    Path(id): Path<String>,
-    Json(form): Json<DecisionForm>,
-) -> Result<Json<Value>, Problem> {
-    let decided =
-        || ApiError::NotFound { what: "transfer that waits for officers", id: id.clone() };
-    let payment = find_payment(&officer, &id).ok_or_else(decided)?;
-    if form.reason.trim().is_empty() {
-        return Err(ApiError::Malformed("write a reason".to_owned()).into());
-    }
-    let is_open = payment.checks.iter().any(|(check, _)| *check == form.check);
-    if !is_open || proposed_decision(&officer, &payment.about).is_some() {
-        let reason = "another officer was faster: load the page again";
-        return Err(ApiError::Malformed(reason.to_owned()).into());
-    }
-    // Reject an invalid address before storing the reason.
-    form.subject(&officer.site, &payment, Digest::ZERO)?;
-    let evidence = payment.checks.iter().filter_map(|(_, record)| *record).collect();
-    let reason = OfficerReason { reason: form.reason.clone(), author: officer.user, evidence };
-    let now = officer.now;
-    let client = payment.details.client;
-    let topic = topic_of(&payment.about);
-    let record = officer.site.run(move |site| {
-        let record = Record::json(client.into(), Purpose::TravelRule, Kind::Reason, now, &reason)?;
-        site.store.private.add_about(topic, client, &record, now)
-    });
-    let record = record.await?;
-    if let Some(subject) = form.subject(&officer.site, &payment, record)? {
-        let _response = officer.submit("/api/v1/approvals", &json!({ "subject": subject })).await?;
-    }
-    Ok(Json(json!({ "to": format!("{START}/{topic}") })))
-}
-
-/// A vote signed with an officer's passkey.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OfficerVote {
-    vote: Vote,
-    key: Bytes,
-    evidence: VoteEvidence,
-}
-
-pub(super) async fn relay_vote(
-    officer: Officer,
-    Path(proposal): Path<Uuid>,
-    Json(OfficerVote { vote, key, evidence }): Json<OfficerVote>,
-) -> Result<Json<Value>, Problem> {
-    let path = format!("/api/v1/approvals/{proposal}/relay");
-    let body = json!({ "user": officer.user, "vote": vote, "key": key, "evidence": evidence });
-    officer.submit(&path, &body).await
-}
-
-/// Cancels a proposed decision that an officer disagrees with. One officer is enough, because the
-/// payment simply keeps waiting.
-pub(super) async fn take_back(
-    officer: Officer,
-    Path(proposal): Path<Uuid>,
-) -> Result<Json<Value>, Problem> {
-    // The event log attributes the cancellation to this server, not to the officer.
-    tracing::info!(%proposal, officer = %officer.user, "a compliance officer is canceling a proposal");
-    officer.submit(&format!("/api/v1/approvals/{proposal}/cancel"), &json!({})).await
+    Ok(officer.page(page.title(), &page, "Review queue").into_response())
 }

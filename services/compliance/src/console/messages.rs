@@ -39,7 +39,7 @@ pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
         Ok(open)
     });
     let page = Messages { open: open.await? };
-    Ok(officer.page("Messages", &page, "Messages"))
+    Ok(officer.page("Travel Rule messages", &page, "Messages"))
 }
 
 pub(super) async fn respond(

@@ -7,11 +7,16 @@ mod background;
 mod cases;
 mod clients;
 mod decision;
+mod evidence;
 mod messages;
 mod passkey;
+mod proposals;
 mod reviews;
+mod timeline;
+mod transactions;
+mod users;
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
@@ -38,15 +43,22 @@ use strongroom_worker::StepError;
 
 use background::ListEntries;
 
-use crate::{ComplianceStore, CustodyClient, cases::Cases, private::StoreError, reasons};
+use crate::{
+    ComplianceStore, CustodyClient,
+    cases::Cases,
+    private::{MAX_RECORD_BYTES, StoreError},
+    reasons,
+};
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
+/// Kept short, because officers can decide without what the custody server reports.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The landing page.
 const START: &str = "/reviews";
 
 const SECTIONS: &[(&str, &str)] = &[
-    ("To decide", START),
+    ("Review queue", START),
     ("Messages", "/messages"),
     ("Clients", "/clients"),
     ("Cases", "/cases"),
@@ -79,6 +91,12 @@ impl Site {
     ) -> Result<T, ApiError> {
         let site = self.clone();
         Ok(self.store.run(move |_| work(&site)).await?)
+    }
+
+    /// Fetches unverified JSON from the custody server. Returns `null` if that fails or is slow.
+    async fn report(&self, path: &str) -> Value {
+        let report = tokio::time::timeout(REPORT_TIMEOUT, self.custody.report(path)).await;
+        report.ok().and_then(Result::ok).unwrap_or_default()
     }
 }
 
@@ -149,12 +167,11 @@ pub(crate) fn router(site: Site) -> Router {
     Router::new()
         .route("/", get(|| async { Redirect::to(START) }))
         .route(START, get(reviews::page))
-        .route("/reviews/{payment}", get(decision::page).post(decision::decide))
-        .route("/reviews/{payment}/{proposal}", get(decision::page))
+        .route("/reviews/{payment}", get(decision::page).post(proposals::decide))
+        .route("/reviews/{payment}/{proposal}", get(decision::page).post(proposals::reject))
         .route("/passkey", get(passkey::page))
         // The pages' script uses the same routes as on the custody server.
-        .route("/api/v1/approvals/{proposal}", post(decision::relay_vote))
-        .route("/api/v1/approvals/{proposal}/cancel", post(decision::take_back))
+        .route("/api/v1/approvals/{proposal}", post(proposals::relay_vote))
         .route("/api/v1/approvals", post(passkey::propose))
         .route("/records/{commitment}", get(reviews::record))
         .route("/records/{commitment}/file", get(reviews::file))
@@ -163,6 +180,11 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/clients/{id}", get(clients::page))
         .route("/cases", get(cases::list).post(cases::open))
         .route("/cases/{id}", get(cases::page).post(cases::add))
+        .route(
+            "/cases/{id}/files",
+            post(cases::attach).layer(DefaultBodyLimit::max(MAX_RECORD_BYTES)),
+        )
+        .route("/cases/{id}/files/{document}", get(cases::file))
         .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::respond))
         .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
         .route("/enroll", get(|| async { Page::outside("Enroll", &Enroll::new(START)) }))

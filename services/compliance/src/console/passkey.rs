@@ -46,7 +46,7 @@ pub(super) async fn page(officer: Officer) -> Page {
         count: keys.len(),
         passkeys: Value::from(keys).to_string(),
     };
-    officer.page("Your key", &page, "").narrow()
+    officer.page("Approval keys", &page, "").narrow()
 }
 
 #[derive(Deserialize)]

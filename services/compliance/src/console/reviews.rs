@@ -3,6 +3,8 @@
 //! The log shows which checks await review, but holds only commitments to the evidence. This server
 //! stores the evidence itself, and logs who reads it.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use axum::{
     extract::{Path, Query},
@@ -25,7 +27,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-use super::{Officer, START, Site};
+use super::{Officer, START, Site, proposals::open_decisions};
 use crate::{
     for_officers,
     payment::{Payment, topic_of},
@@ -53,6 +55,8 @@ struct Line {
     client: Markup,
     amount: Markup,
     checks: String,
+    /// Whether a decision has been proposed, and is awaiting approvals.
+    is_proposed: bool,
 }
 
 /// A payment awaiting review by compliance officers.
@@ -68,18 +72,17 @@ impl WaitingPayment {
     pub(super) const fn is_deposit(&self) -> bool {
         matches!(self.about, ScreeningSubject::Deposit(_))
     }
+}
 
-    /// Returns the client's legal name, or else their label in the log. The caller must log the
-    /// access. Blocks.
-    pub(super) fn client_name(&self, site: &Site) -> Result<Markup, StoreError> {
-        let client = self.details.client;
-        let (known_as, _) = persons(&site.store.private, client.into())?;
-        let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
-        let label =
-            |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);
-        let shown = legal_name.or_else(|| site.custody.read(label));
-        Ok(name(&shown.unwrap_or_default(), &client.to_string()))
-    }
+/// Returns a data subject's legal name, or else their label in the log. The caller must log the
+/// access. Blocks.
+pub(super) fn client_name(site: &Site, client: ClientId) -> Result<Markup, StoreError> {
+    let (known_as, _) = persons(&site.store.private, client.into())?;
+    let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
+    let label =
+        |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);
+    let shown = legal_name.or_else(|| site.custody.read(label));
+    Ok(name(&shown.unwrap_or_default(), &client.to_string()))
 }
 
 /// Finds an open transfer or an uncredited deposit by ID.
@@ -164,22 +167,26 @@ pub(super) async fn page(
         let clients = payments.iter().map(|payment| payment.details.client.into()).collect();
         site.store.note_names(reader, &clients)?;
         let tokens = site.custody.read(State::tokens);
+        let proposed: BTreeSet<_> = site.custody.read(|state| {
+            open_decisions(state, site).map(|(_, about, _)| topic_of(&about)).collect()
+        });
         let line = |payment: &WaitingPayment| {
             let checks: Vec<_> =
                 payment.checks.iter().map(|(check, _)| check_name(check)).collect();
             Ok(Line {
                 id: topic_of(&payment.about),
                 is_deposit: payment.is_deposit(),
-                client: payment.client_name(site)?,
+                client: client_name(site, payment.details.client)?,
                 amount: list_amount(&tokens, payment.details.amount, payment.details.asset),
                 checks: checks.join(", "),
+                is_proposed: proposed.contains(&topic_of(&payment.about)),
             })
         };
         payments.iter().map(line).collect::<Result<Vec<_>, _>>()
     });
     let next = last.as_ref().and_then(link);
     let page = Reviews { lines: lines.await?, is_first: after.is_none(), next };
-    Ok(officer.page("To decide", &page, "To decide"))
+    Ok(officer.page("Review queue", &page, "Review queue"))
 }
 
 #[derive(Template)]
@@ -233,9 +240,12 @@ pub(super) async fn file(
     Path(id): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
     let (_, record) = read_and_note(&officer, &id).await?;
-    // The browser must not render it, because a client could have uploaded HTML with scripts.
-    let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment")];
-    Ok((headers, record.content))
+    Ok(download(record.content))
+}
+
+/// Serves a file that the browser must not render, because it could be HTML with scripts.
+pub(super) fn download(content: Vec<u8>) -> impl IntoResponse {
+    ([(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment")], content)
 }
 
 pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {

@@ -54,7 +54,7 @@ const ROW_BATCH: usize = 256;
 /// How many records are read or deleted at once. They can be large.
 const RECORD_BATCH: usize = 8;
 /// The maximum size of a record's content.
-const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
 
 /// Why an operation on the private store failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -54,6 +54,7 @@ impl<'a> Vasp<'a> {
         let link = compliance.invite_officer(&strongroom.desk);
         let person = strongroom.root.join("person.json");
         std::fs::write(&person, json!({ "names": [name] }).to_string()).unwrap();
+        strongroom.desk.label_client(&custody, "Client 17");
         let client = strongroom.desk.client_id(&custody);
         let officer = officer(strongroom);
         let person = person.display().to_string();
@@ -168,27 +169,38 @@ impl<'a> Vasp<'a> {
         for path in ["/reviews", "/messages", "/clients", &client, "/passkey", "/cases"] {
             open(path);
         }
-        browser.await_shown("#client").write(&self.client);
-        browser.await_shown("#reason").write("pays in circles");
-        browser.click_on("Open a case");
-        browser.await_shown("label.pick:has([value='stop'])").click();
+        browser.click_on("Find a client");
+        browser.fill("Name or external ID", "client 1");
+        browser.click_on("Find");
+        browser.await_text("main", "Client 17");
+        browser.click_on("Smith, Alice");
+        browser.click_on("Open a case…");
+        browser.fill("Reason", "pays in circles");
+        browser.click_on("Open the case");
+        browser.click_on("Hold a transaction…");
+        browser.click_on("Withdrawal of");
         browser.assert_accessible();
-        browser.await_shown("#text").write(transfer);
-        browser.await_shown("main form button").click();
-        browser.await_text("main", &format!("Stopped transfer {transfer}"));
+        browser.click_on("Hold it");
+        browser.await_text(".steps", "Withdrawal held");
+        complete_case(&browser);
 
-        open(&format!("{client}?payment={transfer}"));
+        open(&format!("{client}?until=2100-01-01"));
+        browser.await_text("#transactions", "Past");
+        browser.await_text("main", "Deposit");
+        browser.click_on("Withdrawal");
+        browser.await_text("main", "Including those of the chosen transaction");
         browser.await_shown("a[href^='/records/']").click();
-        browser.await_text("h1", "Record of");
+        browser.await_text("h1", "Record");
         browser.assert_accessible();
         open(&format!("/reviews/{transfer}"));
-        browser.await_text("h1", "May Smith, Alice pay");
+        browser.await_text("h1", "Held withdrawal");
+        browser.await_text(".facts", "Smith, Alice");
         browser.await_text(".facts", "Jones, Bob");
         browser.await_text("#usually", "No withdrawal before.");
-        browser.click_on("Let it go on");
+        browser.click_on("Release it");
         browser.fill("Reason", "we know the payee");
         browser.click_on("Continue");
-        browser.await_text("#signed", "No officer has signed it yet.");
+        browser.await_text("#signed", "0 of 2 approvals");
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
         let proposals = self.officer.get("/approvals?state=pending&kind=screening").ok();
@@ -203,6 +215,24 @@ impl<'a> Vasp<'a> {
         self.compliance.run(&["data", "export", &self.client, "--user", officer, "--out", &out]);
         std::fs::read_to_string(directory.join("subject.json")).unwrap()
     }
+}
+
+/// Uses the remaining forms of a case's page, and closes the case.
+fn complete_case(browser: &Browser) {
+    browser.fill("New note", "asked the counterparty");
+    browser.click_on("Add the note");
+    browser.await_text(".steps", "asked the counterparty");
+    browser.click_on("Change…");
+    browser.click_on("Save");
+    browser.await_text(".steps > li:last-child", "Assigned");
+    browser.click_on("Record a report…");
+    browser.fill("Authority", "The FIU");
+    browser.click_on("Record the report");
+    browser.await_text(".steps", "The FIU");
+    browser.click_on("Close the case…");
+    browser.fill("Reason", "reported");
+    browser.click_on("Close the case");
+    browser.await_text("h1", "Closed");
 }
 
 /// Deploys a sanctions oracle that lists one address.

@@ -1,13 +1,15 @@
-//! Two compliance officers review a deposit from a listed sender. They sign in only at the
-//! compliance server.
+//! Two compliance officers review a deposit from a listed sender. They vote only at the
+//! compliance server, which has the evidence.
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::regtest::ports::port_or_another;
 
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
+use super::every_page::save_picture;
 
 /// Enrolls, and creates an approval key that other users approve. Each officer does this once.
 fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
@@ -25,7 +27,7 @@ fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
 fn open_payment(browser: &Browser, console: &str) {
     let began = std::time::Instant::now();
     browser.goto(&format!("{console}/passkey"));
-    while browser.await_text("h1", "You have").contains("no key") {
+    while browser.await_text(".head", "You have").contains("no key") {
         assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
         std::thread::sleep(std::time::Duration::from_millis(200));
         browser.goto(&format!("{console}/passkey"));
@@ -33,11 +35,86 @@ fn open_payment(browser: &Browser, console: &str) {
     browser.goto(console);
     browser.take_clicks();
     browser.click_on("Aurora Capital");
-    browser.await_text("h1", "Credit 0.001 ETH to Aurora Capital?");
-    browser.await_text("main", "on the list “own”. Its entry: an example");
+    browser.await_text("h1", "eld deposit");
+    browser.await_text(".amount", "0.001 ETH");
+    browser.await_text(".notice.stopped", "The source address is on the sanctions list “own”.");
+    browser.await_text(".facts", "an example");
     browser.await_text("#usually", "0 from this sender. Typically 5 ETH");
+    examine(browser, "review");
+}
+
+fn examine(browser: &Browser, name: &str) {
     browser.assert_fits();
     browser.assert_accessible();
+    let width = browser.look("return innerWidth").to_string();
+    save_picture(browser, name, &width);
+}
+
+/// Names a user, as an administrator does.
+fn set_name(strongroom: &Deployment, user: &str, name: &str) {
+    let desk = &strongroom.desk;
+    let administrator = desk.client(&desk.institution.administrator);
+    administrator.post(&format!("/contacts/{user}"), &json!({ "name": name })).ok();
+}
+
+/// Opens a case from the payment's page, attaches a license, and returns to that page.
+fn open_case(strongroom: &Deployment, browser: &Browser) {
+    let review = browser.url();
+    let license = strongroom.root.join("license.pdf");
+    // Larger than the limit on other requests.
+    std::fs::write(&license, "licensed\n".repeat(10_000)).unwrap();
+    browser.click_on("open a case");
+    browser.await_shown("#new-case");
+    browser.fill("Reason", "The client announced a refund");
+    examine(browser, "client");
+    browser.click_on("Open the case");
+    browser.click_on("Attach a file…");
+    browser.await_shown("#file").write(&license.display().to_string());
+    browser.click_on("Attach");
+    browser.await_text(".steps", "license.pdf");
+    examine(browser, "case");
+    browser.click_on("Cases");
+    browser.await_text("tbody", "Aurora Capital");
+    examine(browser, "cases");
+    browser.goto(&review);
+}
+
+fn propose_release(browser: &Browser, reason: &str) {
+    browser.click_on("Release it");
+    browser.fill("Reason", reason);
+    browser.click_on("Continue");
+    browser.await_text("#approve", "Release 0.001 ETH to Aurora Capital?");
+}
+
+/// Confirms the open approval dialog.
+fn approve(browser: &Browser) {
+    browser.click_on("I have read the license");
+    browser.click_on("Approve with passkey");
+    browser.await_shown("#result.good");
+    browser.await_text("h1", "You approved");
+}
+
+/// The custody console offers no vote, although this approver has a passkey there.
+fn follow_link_from_custody_console(strongroom: &Deployment, browser: &Browser, proposal: &str) {
+    browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
+    browser.await_text("#hint", "Vote in the compliance console");
+    assert!(browser.find("form.vote").is_none());
+    examine(browser, "custody");
+    browser.goto(&strongroom.server.page(&format!("/approvals/bulk?proposal={proposal}")));
+    browser.await_text("#chosen", "is left out");
+    assert!(browser.find("#bulk-approval").is_none());
+    browser.back();
+    browser.click_on("Review the evidence");
+}
+
+/// Reviews a release that the first officer has proposed, with a case that they haven't shared.
+fn reject(browser: &Browser) {
+    browser.await_text("blockquote", "looks harmless");
+    assert!(!browser.await_text("main", "Proposed by Olga Berger").contains("license.pdf"));
+    browser.click_on("Reject…");
+    browser.fill("Reason", "Show me the license");
+    browser.click_on("Reject the release");
+    browser.await_text("#decision", "Your decision");
 }
 
 /// Sends the officer's vote on a proposal from the page, as an attacker's script could. Returns the
@@ -60,26 +137,39 @@ fn pass_on(browser: &Browser, proposal: &str) -> String {
 #[test]
 fn two_officers_decide_only_at_the_compliance_server() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let port = port_or_another(strongroom.server.port);
+    strongroom.restart_server(|strongroom| strongroom.server.link_compliance_console(port));
     let desk = &strongroom.desk;
+    let [olga, priya] = [1, 2].map(|number| &desk.institution.approvers[number].id);
+    set_name(&strongroom, olga, "Olga Berger");
+    set_name(&strongroom, priya, "Priya Nair");
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     desk.label_client(&payment.custody, "Aurora Capital");
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
-    let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
+    let compliance = ComplianceServer::start_at(port, &strongroom, "529900T8BM49AURSDO55", &listed);
     let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "id");
-    let first_link = compliance.invite_officer(desk);
-    let second_link = compliance.invite_as_officer(desk, &desk.institution.approvers[2].id);
 
     let first = Browser::open(Window::DESK);
     let _first_device = first.authenticator();
-    enroll(&strongroom, &first, &first_link, "olga");
+    enroll(&strongroom, &first, &compliance.invite_officer(desk), "olga");
+    let second = Browser::open(Window::PHONE);
+    let _second_device = second.authenticator();
+    enroll(&strongroom, &second, &compliance.invite_as_officer(desk, priya), "priya");
+    second.accept_invitation(&strongroom, &desk.invite(priya), "priya");
+    second.register_approval_key(&strongroom);
+
     open_payment(&first, &compliance.console);
-    first.click_on("Credit it");
-    first.fill("Reason", "the authority has licensed it");
-    first.click_on("Continue");
-    first.click_on("Sign with passkey");
-    first.await_text("h1", "You signed the decision about 0.001 ETH.");
-    first.await_shown("#result.good");
+    open_case(&strongroom, &first);
+    propose_release(&first, "looks harmless");
+    open_payment(&second, &compliance.console);
+    reject(&second);
+
+    open_payment(&first, &compliance.console);
+    first.await_text(".steps", "Rejected by Priya Nair");
+    first.click_on("Share the case");
+    propose_release(&first, "the authority has licensed it");
+    approve(&first);
     println!("clicks: decide-about-a-deposit {}", first.take_clicks());
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
@@ -88,38 +178,58 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("403 Forbidden"), "{refused}");
     let proposals = desk.initiator().get("/approvals?state=pending&kind=screening").ok();
-    let refused = pass_on(&first, &text(&proposals["data"][0], "id"));
+    let release = text(&proposals["data"][0], "id");
+    let refused = pass_on(&first, &release);
     assert!(refused.contains("is not enrolled"), "{refused}");
     first.close(&[ONE_ALGORITHM, "400", "503"]);
 
-    let second = Browser::open(Window::PHONE);
-    let _second_device = second.authenticator();
-    enroll(&strongroom, &second, &second_link, "priya");
-    open_payment(&second, &compliance.console);
-    second.await_text("main", "the authority has licensed it");
-    second.await_text("#signed", "Signed by user");
-    second.click_on("Sign with passkey");
-    second.await_shown("#result.good");
+    second.take_clicks();
+    follow_link_from_custody_console(&strongroom, &second, &release);
+    approve_with_evidence(&second);
     println!("clicks: agree-to-a-decision {}", second.take_clicks());
     desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
         deposits["data"].as_array().unwrap().iter().any(|row| row["id"] == deposit.as_str())
     });
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
-    second.await_text("h1", "doesn’t wait");
+    second.await_text("h1", "No pending review");
     second.assert_accessible();
     second.close(&[ONE_ALGORITHM]);
 
-    // An attacker who also has the compliance officer's API token can't use the passkey of the
-    // compliance server for a payment.
+    compliance_passkey_cannot_approve(&strongroom, &compliance.console, &withdrawal);
+    drop(compliance);
+    strongroom.audit_and_stop();
+}
+
+/// Gives the final approval, after reading the first officer's reason and the shared case's file.
+fn approve_with_evidence(browser: &Browser) {
+    browser.await_text("blockquote", "the authority has licensed it");
+    browser.await_text("#signed", "1 of 2 approvals");
+    browser.await_text(".steps", "Olga Berger");
+    let download = "return fetch(document.querySelector('a[download]').href)
+        .then((response) => response.text()).then((text) => text.length)";
+    assert_eq!(browser.look(download), 90_000);
+    examine(browser, "release");
+    browser.resize(Window::DESK);
+    examine(browser, "release");
+    browser.resize(Window::PHONE);
+    browser.click_on("Approve release…");
+    browser.await_text("#approve", "Yours is the final approval");
+    examine(browser, "confirmation");
+    approve(browser);
+}
+
+/// An attacker who also has the compliance officer's API token can't use the passkey of the
+/// compliance server for a payment.
+fn compliance_passkey_cannot_approve(strongroom: &Deployment, console: &str, withdrawal: &str) {
+    let desk = &strongroom.desk;
     let officer = &desk.institution.approvers[2];
     let users = desk.initiator().get("/users").ok();
     let mut users = users["users"].as_array().unwrap().iter();
     let user = users.find(|user| user["user"] == officer.id.as_str()).unwrap();
-    let mut keys = user["approval_keys"].as_array().unwrap().iter();
-    let passkey = keys.find_map(|key| key.get("webauthn")).unwrap();
+    let keys = user["approval_keys"].as_array().unwrap().iter();
+    let mut passkeys = keys.filter_map(|key| key.get("webauthn"));
+    let passkey = passkeys.find(|passkey| passkey["origin"] == console).unwrap();
     let vote = json!({ "vote": "approve", "key": passkey["key"], "signature": "00" });
     let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &vote);
     assert_eq!(response.refused(), "approval_key_unknown");
-    drop(compliance);
-    strongroom.audit_and_stop();
 }

@@ -5,7 +5,10 @@ mod attestations;
 mod balances;
 mod book_transfers;
 mod clients;
+mod closing_prices;
 mod counterparties;
+mod daily_flows;
+mod daily_screenings;
 mod days;
 mod deposits;
 mod destinations;
@@ -36,7 +39,10 @@ pub use accounts::{ACCOUNTS, HOLDS, SIDES};
 pub use balances::BALANCES;
 pub use book_transfers::BOOK_TRANSFERS;
 pub use clients::CLIENTS;
+pub use closing_prices::CLOSING_PRICES;
 pub use counterparties::COUNTERPARTIES;
+pub use daily_flows::{DAILY_FLOWS, Flow};
+pub use daily_screenings::DAILY_SCREENINGS;
 pub use days::DAILY_BALANCES;
 pub use deposits::DEPOSITS;
 pub use destinations::DESTINATIONS;
@@ -96,6 +102,9 @@ pub static PROJECTIONS: &[&Projection] = &[
     &ATTEMPTS,
     &REFUSALS,
     &PARTIAL_SIGNATURES,
+    // Reads an account's new balance from `ACCOUNTS`, and its previous one from `POSTINGS`, so it
+    // must be between them.
+    &DAILY_FLOWS,
     // Must follow `ACCOUNTS`, from which it reads balances.
     &POSTINGS,
     &PROPOSALS,
@@ -110,7 +119,9 @@ pub static PROJECTIONS: &[&Projection] = &[
     &OFFLINE_SESSIONS,
     &FREEZES,
     &PRICES,
+    &CLOSING_PRICES,
     &SCREENINGS,
+    &DAILY_SCREENINGS,
     &LISTS,
     &ERASURES,
     &COUNTERPARTIES,

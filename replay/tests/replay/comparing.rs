@@ -125,7 +125,7 @@ async fn other_files_are_unreadable_as_read_models() {
 }
 
 /// Projections that stay empty with this log, so nothing can be deleted from them.
-const NEVER_FILLED: [&str; 17] = [
+const NEVER_FILLED: [&str; 19] = [
     "name_requests",
     "repeated_orders",
     "refusals",
@@ -136,7 +136,9 @@ const NEVER_FILLED: [&str; 17] = [
     "offline_sessions",
     "freezes",
     "prices",
+    "closing_prices",
     "screenings",
+    "daily_screenings",
     "lists",
     "erasures",
     "counterparties",

@@ -1,0 +1,185 @@
+//! Daily totals of the postings to client and house accounts, so that a report over a period reads
+//! one row per day and asset instead of every posting.
+
+use super::{
+    accounts::{ACCOUNT_KINDS, SIDES},
+    wallets::journal_entries,
+};
+use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use alloy_primitives::U256;
+use rusqlite::OptionalExtension as _;
+use serde_json::json;
+use strongroom_domain::{
+    AccountId, Amount, Date, Stream,
+    account::{JournalEntry, LedgerAccount, Purpose},
+};
+
+/// A cause of changes to account balances, and a line of the custody report.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Flow {
+    /// Credited deposits, including any part that repaid an overdraft.
+    Deposits,
+    /// Confirmed withdrawals, without their fees.
+    Withdrawals,
+    /// Network fees that were charged to accounts.
+    NetworkFees,
+    /// Off-chain transfers between accounts.
+    BookTransfers,
+    /// Deposits and withdrawals that a reorg reverted.
+    Reversals,
+    /// Frozen tokens that their issuer destroyed.
+    WriteOffs,
+    /// The part of a reversal or write-off that an account couldn't pay, less repayments.
+    Overdrafts,
+    /// Network fees that the institution bore without charging any account. This is the only flow
+    /// that doesn't change account balances.
+    AbsorbedFees,
+}
+
+impl Flow {
+    /// Every flow, in the order of a report's lines.
+    pub const ALL: [Self; 8] = [
+        Self::Deposits,
+        Self::Withdrawals,
+        Self::NetworkFees,
+        Self::BookTransfers,
+        Self::Reversals,
+        Self::WriteOffs,
+        Self::Overdrafts,
+        Self::AbsorbedFees,
+    ];
+
+    /// Returns the name of the flow's column in [`DAILY_FLOWS`].
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Deposits => "deposits",
+            Self::Withdrawals => "withdrawals",
+            Self::NetworkFees => "network_fees",
+            Self::BookTransfers => "book_transfers",
+            Self::Reversals => "reversals",
+            Self::WriteOffs => "write_offs",
+            Self::Overdrafts => "overdrafts",
+            Self::AbsorbedFees => "absorbed_fees",
+        }
+    }
+
+    const fn column(self, description: &'static str) -> Column {
+        Column::object(self.name(), SIDES, description).optional()
+    }
+
+    /// Returns the flow to which a journal entry belongs, or `None` if it stays between wallets.
+    const fn from_entry(entry: &JournalEntry) -> Option<Self> {
+        match (entry.purpose, entry.debit) {
+            (Purpose::BookTransfer, _) | (Purpose::OverdraftCovered, LedgerAccount::Clearing) => {
+                Some(Self::BookTransfers)
+            }
+            (Purpose::Deposit | Purpose::OverdraftCovered, _) => Some(Self::Deposits),
+            (Purpose::Withdrawal, _) => Some(Self::Withdrawals),
+            (Purpose::NetworkFee, _) => Some(Self::NetworkFees),
+            (Purpose::Reversal, _) => Some(Self::Reversals),
+            (Purpose::WriteOff, _) => Some(Self::WriteOffs),
+            (Purpose::InternalTransfer, _) => None,
+        }
+    }
+}
+
+/// The flows and the closing balance of all client or all house accounts, per UTC day and asset.
+pub static DAILY_FLOWS: Projection = Projection {
+    name: "daily_flows",
+    row: "daily_flow",
+    description: "What changed the balances of all client accounts, or of all house accounts, on each day (UTC), \
+                  by asset. Credits increase the balances. A flow is null if the day had none, and a day without \
+                  postings has no row.",
+    key: &["asset", "account_kind", "day"],
+    owner: None,
+    columns: &[
+        Column::asset("asset", "The asset. NFTs count toward their collection."),
+        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the institution's own funds."),
+        Column::text("day", "2026-01-31", "The day, in UTC."),
+        Column::amount("closing", "The sum of the accounts' balances at the end of the day."),
+        Flow::Deposits.column("Credited deposits."),
+        Flow::Withdrawals.column("Confirmed withdrawals, without their fees."),
+        Flow::NetworkFees.column("Network fees that were charged to the accounts."),
+        Flow::BookTransfers.column("Book transfers to and from the accounts."),
+        Flow::Reversals.column("Deposits and withdrawals that a reorg reverted."),
+        Flow::WriteOffs.column("Frozen tokens that their issuer destroyed."),
+        Flow::Overdrafts.column("New overdrafts (credits) and their repayments (debits)."),
+        Flow::AbsorbedFees.column(
+            "Network fees of these accounts' transfers that the institution bore. They change no balance.",
+        ),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Account(id), Some((asset, entries))) =
+        (logged.stream, journal_entries(logged.event))
+    else {
+        return Ok(());
+    };
+    // Anyone can mint more NFTs, and each would otherwise get its own rows.
+    let asset = asset.without_item().to_string();
+    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
+    let kind = account.text("kind");
+    let sql = "SELECT day, closing FROM daily_flows WHERE asset = ? AND account_kind = ?
+               ORDER BY day DESC LIMIT 1";
+    let newest = rows
+        .db()
+        .prepare_cached(sql)?
+        .query_row([asset.as_str(), kind], |row| Ok((row.get(0)?, row.get(1)?)))
+        .optional()?;
+    let (last_day, closing): (String, String) =
+        newest.unwrap_or_else(|| (String::new(), "0".to_owned()));
+    // If the clock was set back, keep posting to the latest day.
+    let day = Date::from_timestamp(logged.time).to_string().max(last_day.clone());
+    if day != last_day {
+        rows.insert(
+            json!({ "asset": asset, "account_kind": kind, "day": day, "closing": closing }),
+        )?;
+    }
+    let before = previous_balance(rows, id)?;
+    rows.change(&[&asset, &kind, &day], |row| {
+        // The closing balance follows the accounts' stored balances rather than the flows, so that
+        // a report can check one against the other.
+        row.add_to_total(&["closing"], account.text("total").parse().map_err(|_| RowMisfit)?)?;
+        row.change_total(&["closing"], |sum| sum.checked_sub(U256::from(before.units())))?;
+        entries.iter().try_for_each(|entry| book(row, entry))
+    })
+}
+
+/// Returns an account's balance before the current event.
+fn previous_balance(rows: &Rows<'_>, account: AccountId) -> Result<Amount, ApplyError> {
+    let sql = "SELECT balance FROM postings WHERE account = ? ORDER BY row DESC LIMIT 1";
+    let mut query = rows.db().prepare_cached(sql)?;
+    let balance: Option<String> =
+        query.query_row([account.to_string()], |row| row.get(0)).optional()?;
+    let corrupt =
+        |_| ApplyError::Misfit(format!("the last posting of account {account} is corrupt"));
+    balance.map_or(Ok(Amount::ZERO), |balance| balance.parse().map_err(corrupt))
+}
+
+fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
+    let Some(flow) = Flow::from_entry(entry) else { return Ok(()) };
+    let mut add = |flow: Flow, side: &str| {
+        if row.get(flow.name()).is_null() {
+            row.set(flow.name(), json!({ "debits": "0", "credits": "0" }));
+        }
+        row.add_to_total(&[flow.name(), side], entry.amount)
+    };
+    for (account, side, other_side) in
+        [(entry.debit, "debits", "credits"), (entry.credit, "credits", "debits")]
+    {
+        match account {
+            LedgerAccount::Client(_) => add(flow, side)?,
+            // The flow shows the full amount, and the overdraft offsets the part that never
+            // reached the balance.
+            LedgerAccount::Overdraft(_) => {
+                add(flow, side)?;
+                add(Flow::Overdrafts, other_side)?;
+            }
+            LedgerAccount::Fees(_) => add(Flow::AbsorbedFees, side)?,
+            LedgerAccount::Custody(_) | LedgerAccount::Clearing => {}
+        }
+    }
+    Ok(())
+}

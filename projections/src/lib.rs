@@ -53,6 +53,7 @@ mod column;
 mod error;
 pub mod evidence;
 mod objects;
+mod period;
 mod projection;
 mod projections;
 mod read_model;
@@ -68,6 +69,10 @@ pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
 pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
 pub use objects::*;
+pub use period::{
+    AssetHistory, DateRange, PeriodSummary, PolicyVersion, RollForward, SignedAmount,
+    ValuationBasis, ValuedAmount,
+};
 pub use projection::{LoggedEvent, Owner, Projection, Rows};
 pub use projections::*;
 pub use read_model::Projections;

@@ -157,6 +157,8 @@ fn add_booked(sum: &mut Sides, booked: &str) -> Result<(), QueryError> {
     Ok(())
 }
 
-fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(text: &str) -> Result<T, QueryError> {
+pub(crate) fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(
+    text: &str,
+) -> Result<T, QueryError> {
     text.parse().map_err(|error| QueryError::Corrupt(format!("`{text}`: {error}")))
 }

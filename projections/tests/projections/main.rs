@@ -16,5 +16,6 @@ mod golden;
 mod histories;
 mod hostile;
 mod orders;
+mod periods;
 mod questions;
 mod statements;

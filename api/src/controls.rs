@@ -1,9 +1,11 @@
-//! Evaluates the audit controls for the current quarter in the background.
+//! Evaluates the audit controls in the background: continuously for the current quarter, and
+//! once each for the last month and the last quarter.
 //!
 //! A control is an invariant with two queries: one finds the cases that it applies to, and the
 //! other its violations. These queries scan whole tables, so requests get the latest cached result.
 
 use std::{
+    collections::BTreeMap,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -13,10 +15,10 @@ use strongroom_commands::{
     Bus,
     worker::{Job, Next, StateReason, StepError, reasons::awaiting_next_run},
 };
-use strongroom_domain::Timestamp;
+use strongroom_domain::{Date, Timestamp};
 use strongroom_projections::{
-    Projections, QueryError,
-    evidence::{Control, ControlError, EvidenceReport, parse_moment, read_controls},
+    DateRange, Projections, QueryError,
+    evidence::{Control, ControlError, EvidenceReport, PastExceptions, read_controls},
 };
 use tokio::time::Instant;
 
@@ -37,6 +39,7 @@ struct Inner {
     projections: Projections,
     controls: Vec<Control>,
     newest: Mutex<Option<Arc<EvidenceReport>>>,
+    past: Mutex<BTreeMap<DateRange, Arc<PastExceptions>>>,
 }
 
 impl Controls {
@@ -50,7 +53,8 @@ impl Controls {
         match errors.into_iter().next() {
             Some(error) => Err(error),
             None => {
-                Ok(Self(Arc::new(Inner { bus, projections, controls, newest: Mutex::default() })))
+                let (newest, past) = Default::default();
+                Ok(Self(Arc::new(Inner { bus, projections, controls, newest, past })))
             }
         }
     }
@@ -58,6 +62,30 @@ impl Controls {
     /// Returns the latest report, or `None` until the first evaluation has finished.
     pub fn newest(&self) -> Option<Arc<EvidenceReport>> {
         self.0.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the exceptions of the last month or the last quarter. Returns `None` for any other
+    /// range, and until the job has evaluated it.
+    pub fn past(&self, range: DateRange) -> Option<Arc<PastExceptions>> {
+        self.0.past.lock().unwrap_or_else(PoisonError::into_inner).get(&range).cloned()
+    }
+
+    /// Evaluates each period once, because the first result after its end is the most accurate.
+    async fn evaluate_past_periods(&self, now: Timestamp) -> Result<(), QueryError> {
+        let today = Date::from_timestamp(now);
+        let mut past = BTreeMap::new();
+        for range in [DateRange::last_quarter(today), DateRange::last_month(today)] {
+            if let Some(known) = self.past(range) {
+                past.insert(range, known);
+                continue;
+            }
+            let controls = self.0.controls.clone();
+            let found =
+                self.0.projections.read(move |view| view.past_exceptions(range, now, controls));
+            past.insert(range, Arc::new(found.await?));
+        }
+        *self.0.past.lock().unwrap_or_else(PoisonError::into_inner) = past;
+        Ok(())
     }
 }
 
@@ -80,49 +108,22 @@ impl Job for Controls {
         let caught_up = self.0.projections.wait_for(head, began + CATCH_UP_TIMEOUT).await;
         caught_up.map_err(StepError::unavailable)?;
         let controls = self.0.controls.clone();
-        let checked = self
-            .0
-            .projections
-            .read(move |view| view.evidence(quarter_start(now), now, controls))
-            .await;
-        let report = checked.map_err(|error| match error {
-            QueryError::Database(_) | QueryError::Closed => StepError::unavailable(error),
-            QueryError::Filter(_) => StepError::failed(error),
-            QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
-        })?;
+        let from = DateRange::quarter_to_date(Date::from_timestamp(now)).first.start();
+        let checked = self.0.projections.read(move |view| view.evidence(from, now, controls)).await;
+        let report = checked.map_err(step_error)?;
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));
         let rest = began.elapsed().saturating_mul(REST_FACTOR).max(MIN_INTERVAL).as_secs();
+        self.evaluate_past_periods(now).await.map_err(step_error)?;
         Ok(Next::Wait(
             StateReason::new(awaiting_next_run()).until(self.0.bus.now().plus_seconds(rest)),
         ))
     }
 }
 
-/// Returns the start of the calendar quarter that contains `now`, in UTC.
-fn quarter_start(now: Timestamp) -> Timestamp {
-    let text = now.to_string();
-    let year = text.get(..4).unwrap_or_default();
-    let month = match text.get(5..7) {
-        Some("01" | "02" | "03") => "01",
-        Some("04" | "05" | "06") => "04",
-        Some("07" | "08" | "09") => "07",
-        Some(_) | None => "10",
-    };
-    parse_moment(&format!("{year}-{month}-01")).unwrap_or(now)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_quarter_begins_with_its_first_month() {
-        for (now, began) in [
-            ("2026-11-26T03:12:07.000000Z", "2026-10-01T00:00:00.000000Z"),
-            ("2026-01-01T00:00:00.000000Z", "2026-01-01T00:00:00.000000Z"),
-            ("2026-06-30T23:59:59.999999Z", "2026-04-01T00:00:00.000000Z"),
-        ] {
-            assert_eq!(quarter_start(now.parse().unwrap()).to_string(), began);
-        }
+fn step_error(error: QueryError) -> StepError {
+    match error {
+        QueryError::Database(_) | QueryError::Closed => StepError::unavailable(error),
+        QueryError::Filter(_) => StepError::failed(error),
+        QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
     }
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
 use strongroom_domain::{
-    ClientId, Command, Digest, DiscrepancyId, Network, State,
+    ClientId, Command, Digest, DiscrepancyId, Network, State, Timestamp,
     attestation::{Attestation, MAX_FACTS},
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccount, ServiceAccountSignature},
@@ -17,7 +17,10 @@ use strongroom_domain::{
     subjects,
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
-use strongroom_projections::evidence::EvidenceReport;
+use strongroom_projections::{
+    DateRange,
+    evidence::{EvidenceReport, PastExceptions},
+};
 use utoipa::ToSchema;
 
 use super::{
@@ -286,6 +289,13 @@ impl Application {
         self.bus().read(|state| Coverage::new(state, last, now))
     }
 
+    /// Returns when a network's wallets were last reconciled, and at which block height. `None` if
+    /// they haven't been since the server started.
+    pub fn last_reconciled(&self, network: Network) -> Option<(Timestamp, u64)> {
+        let compared = self.0.parts.last_comparison.get(network)?;
+        Some((compared.at, compared.block?.height))
+    }
+
     async fn resolve_discrepancy(
         self,
         call: Call<StatedReason>,
@@ -303,6 +313,12 @@ impl Application {
     pub fn scan_progress(&self, network: Network) -> Option<(u64, u64)> {
         let nodes = &self.0.parts.nodes;
         Some((nodes.last_tip(network)?.height, nodes.scan_status(network)?.blocks_behind))
+    }
+
+    /// Returns the controls' exceptions in the last month or the last quarter, once they have been
+    /// evaluated.
+    pub fn past_exceptions(&self, range: DateRange) -> Option<Arc<PastExceptions>> {
+        self.custody().ok()?.controls.as_ref()?.past(range)
     }
 
     /// Returns the latest results of the audit controls for the current quarter.

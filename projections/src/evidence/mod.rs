@@ -14,7 +14,7 @@ pub use control::{
 pub use modules::Module;
 
 use crate::{
-    OpenError, QueryError, RunError, View,
+    DateRange, OpenError, QueryError, RunError, View,
     apply::{self, Entry},
     schema,
 };
@@ -127,6 +127,14 @@ pub struct CheckedControl {
     pub exceptions_found: Vec<ControlResult>,
 }
 
+/// The exceptions that controls have in a period that has ended. See [`View::past_exceptions`].
+pub struct PastExceptions {
+    /// When the controls were evaluated.
+    pub checked_at: Timestamp,
+    /// Every control, with its exceptions.
+    pub controls: Vec<(Control, Vec<ControlResult>)>,
+}
+
 impl AuditEvidence {
     /// Creates empty projections, positioned before the first entry.
     pub fn new(period: Period) -> Result<Self, OpenError> {
@@ -174,6 +182,29 @@ impl View<'_> {
         let to = now.max(Timestamp::from_micros(last_time.micros().saturating_add(1)));
         let seed = log.after.root.to_string();
         report(self.db(), Period { from, to }, log, controls, seed)
+    }
+
+    /// Finds the exceptions of a period that has ended, without replaying the log.
+    ///
+    /// A control on a standing condition, such as a missing backup, sees this snapshot's state
+    /// rather than that at the period's end. Only [`AuditEvidence`] is exact in that respect.
+    pub fn past_exceptions(
+        &self,
+        range: DateRange,
+        now: Timestamp,
+        controls: Vec<Control>,
+    ) -> Result<PastExceptions, QueryError> {
+        let period = Period { from: range.first.start(), to: range.end() };
+        let last_entry = self.last_entry_before(period.to)?;
+        let tokens = tokens_in_force(self.db())?;
+        let renderer = ReasonRenderer::default().with_tokens(&tokens);
+        let mut checked = Vec::new();
+        for control in controls {
+            let mut found = control::run_query(self.db(), &control.exceptions, period, renderer)?;
+            found.retain(|exception| exception.position <= last_entry);
+            checked.push((control, found));
+        }
+        Ok(PastExceptions { checked_at: now, controls: checked })
     }
 }
 

@@ -23,6 +23,8 @@ use strongroom_store::{LogLocation, StoreOptions};
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
+    /// The institution's legal name, which the console prints on reports. Default: none.
+    pub institution: Option<String>,
     /// The IP address and port on which the API and the console listen.
     /// Default: `"127.0.0.1:3008"`.
     #[serde(default = "default_listen")]
@@ -154,7 +156,7 @@ pub struct SignInConfig {
 pub struct ConsoleConfig {
     /// A separate address for the pages under `/security`. Default: none.
     pub security: Option<SectionConfig>,
-    /// A separate address for the pages under `/compliance`. Default: none.
+    /// A separate address for `/reports` and the pages under `/compliance`. Default: none.
     pub compliance: Option<SectionConfig>,
     /// The origin of the compliance server's console, such as `https://officers.example`. The menu,
     /// approval requests and e-mail notifications link to it. Default: none.

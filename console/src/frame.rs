@@ -1,7 +1,7 @@
 //! The layout and middleware shared by all pages: head, navigation, security headers and error
 //! pages.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use askama::{Template, filters::Safe};
 use axum::{
@@ -62,6 +62,7 @@ pub(super) struct PageContext {
     freezable_clients: Vec<Named>,
     freezable_wallets: Vec<Named>,
     address: ServerAddress,
+    institution: Option<Arc<str>>,
     /// The matched route, as listed in [`PAGES`].
     path: String,
 }
@@ -94,6 +95,7 @@ impl FromRequestParts<Shared> for PageContext {
             cosigned: application.checkpoint().map_or(0, |newest| newest.head.size),
             uri: parts.uri.clone(),
             address: shared.address.clone(),
+            institution: shared.institution.clone(),
             behind,
             path: path.map_or_else(String::new, |path| path.as_str().to_owned()),
             awaiting_vote: awaiting_vote.iter().map(ToString::to_string).collect(),
@@ -155,6 +157,11 @@ impl PageContext {
     pub(super) fn may(&self, operation: &str) -> bool {
         let allowed = self.application.authorization().require(&self.caller, operation);
         matches!(allowed, Ok(()) | Err(ApiError::StepUpNeeded))
+    }
+
+    /// Returns the institution's legal name, if the configuration has one.
+    pub(super) fn institution(&self) -> Option<&str> {
+        self.institution.as_deref()
     }
 
     pub(super) fn is_officer(&self) -> bool {

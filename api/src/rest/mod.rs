@@ -89,6 +89,8 @@ pub struct Shared {
     pub rates: Arc<RateLimits>,
     /// The default limit on a request body, in bytes.
     pub max_body_bytes: usize,
+    /// The institution's legal name, if the configuration has one.
+    pub institution: Option<Arc<str>>,
 }
 
 impl Shared {
@@ -105,6 +107,7 @@ impl Shared {
             address,
             rates: Arc::new(RateLimits::new(limits)),
             max_body_bytes: limits.max_body_bytes,
+            institution: None,
         }
     }
 }

@@ -46,7 +46,8 @@ impl ServerProcess {
         let directory = root.join("server");
         let data = directory.join("data");
         let mut text = format!(
-            "listen = \"127.0.0.1:{port}\"\ndata = {data:?}\npassphrase_file = {:?}\n",
+            "institution = \"Halden Exchange Ltd\"\nlisten = \"127.0.0.1:{port}\"\n\
+             data = {data:?}\npassphrase_file = {:?}\n",
             directory.join("passphrase")
         );
         for signer in signers {

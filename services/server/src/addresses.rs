@@ -115,7 +115,10 @@ impl ListeningAddresses {
             compliance_server: config.console.compliance_server.as_deref().map(Arc::from),
             ..ServerAddress::only(strongroom_console::offers)
         };
-        let shared = Shared::new(application, sign_in, address, &config.limits);
+        let shared = Shared {
+            institution: config.institution.as_deref().map(Arc::from),
+            ..Shared::new(application, sign_in, address, &config.limits)
+        };
         let graph = graph(&shared, &config.limits);
         let router = |shared| router(shared, graph.clone(), &config.limits);
         for (section, routes, sign_in) in sections {

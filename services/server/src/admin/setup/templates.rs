@@ -159,6 +159,7 @@ pub(super) fn settings(
     let data = if is_installed { "/var/lib/strongroom" } else { "data" };
     let mut text = format!(
         "# The server's settings (docs/reference/config.md). Paths begin at this file's directory.\n\
+         # institution = \"Example Custody Ltd\"    # your legal name, which reports show\n\
          listen = \"{}\"    # put a proxy with TLS in front\n\
          monitor = \"{}\"    # /metrics without a token, so let only Prometheus reach it\n\
          data = \"{data}\"\npassphrase_file = \"passphrase\"\n",

@@ -100,6 +100,12 @@ pub(super) fn amount_text(tokens: &Tokens, amount: Amount, asset: Asset) -> Stri
     format!("{} {}", with_commas(&exact.number), exact.unit)
 }
 
+/// Like [`list_amount`], but returns unescaped text.
+pub(super) fn rounded_amount_text(tokens: &Tokens, amount: Amount, asset: Asset) -> String {
+    let exact = ExactAmount::new(tokens, amount, asset);
+    format!("{} {}", exact.rounded(), exact.unit)
+}
+
 /// Formats a value, given in hundredths of the reference currency, as whole units rounded down:
 /// `28,864`.
 pub fn value(hundredths: Amount) -> String {

@@ -47,7 +47,7 @@ impl Limits {
 /// The most limits that a page shows.
 const MAX_LINES: usize = 10;
 /// The usage at which a limit needs attention, in thousandths.
-const NEARLY_FULL: u128 = 900;
+pub(super) const NEARLY_FULL: u128 = 900;
 
 impl Line {
     fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, ApiError> {
@@ -88,7 +88,7 @@ impl Line {
 }
 
 /// Formats an amount whose `unit` is an asset, a currency or `transfers`.
-fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
+pub(super) fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
     if let Ok(asset) = unit.parse::<Asset>() {
         return list_amount(tokens, amount, asset);
     }

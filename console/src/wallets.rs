@@ -112,7 +112,7 @@ struct BookedHolding {
     custody: Sides,
 }
 
-fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
+pub(super) fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
     let booked: Vec<BookedHolding> = row.read("holdings")?;
     let held = |sides: Sides| sides.debits.checked_sub(sides.credits).unwrap_or(Amount::ZERO);
     Ok(booked.into_iter().map(|holding| (holding.asset, held(holding.custody))).collect())

@@ -1,0 +1,156 @@
+//! The overview's table of hot wallets, with their balance thresholds and velocity limits.
+
+use std::collections::BTreeMap;
+
+use askama::Template;
+use strongroom_api::{application::views::LimitUsed, failure::ApiError};
+use strongroom_domain::{
+    Amount, Asset, Network, State, TransferId, WalletId,
+    freeze::FreezeScope,
+    max_balance_of,
+    policy::{MaxBalance, format_amount},
+    wallet::Tier,
+};
+use strongroom_projections::{Filter, Row, WALLETS};
+
+use crate::{
+    cells,
+    escape::{Markup, markup},
+    format::{self, Tone, state_as, thousandths, with_commas},
+    frame::PageContext,
+    limits::{NEARLY_FULL, quantity},
+    wallets::holdings,
+};
+
+/// The most active wallets that are read, and the most lines that are shown.
+const MAX_WALLETS: u32 = 100;
+const MAX_LINES: usize = 12;
+
+#[derive(Template)]
+#[template(path = "hot-wallets.html")]
+struct HotWallets<'a> {
+    context: &'a PageContext,
+    lines: Vec<HotBalance<'a>>,
+    is_partial: bool,
+}
+
+/// One asset in one hot wallet.
+struct HotBalance<'a> {
+    row: &'a Row,
+    asset: Asset,
+    balance: Amount,
+    thresholds: Option<MaxBalance>,
+    /// The fullest of the wallet's own velocity limits.
+    limit: Option<LimitUse>,
+    /// The open transfer that refills the wallet, if it is below its minimum.
+    refill: Option<TransferId>,
+    is_frozen: bool,
+}
+
+struct LimitUse {
+    used: Markup,
+    max: Markup,
+    window: String,
+    /// In thousandths.
+    share: u128,
+    /// Whether the real usage is higher, because some transfers have no price.
+    is_incomplete: bool,
+}
+
+/// Renders the table, with the balances that need attention first. Returns `None` if there are no
+/// hot wallets, or if the user may not read them.
+pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>, ApiError> {
+    let rows = context.readable(&WALLETS, Filter::equals("state", "active"), MAX_WALLETS).await?;
+    let mut limits = if context.may("read_limits") {
+        context.application.limits_used(None)?
+    } else {
+        Vec::new()
+    };
+    limits.retain(|limit| limit.per == "wallet");
+    let mut lines = Vec::new();
+    for row in rows.iter().filter(|row| row.text("tier") == Tier::Hot.name()) {
+        let id: WalletId = row.read("wallet")?;
+        let native_asset = row.read::<Network>("network")?.native_asset();
+        let is_frozen =
+            !context.freezes(&[FreezeScope::Everything, FreezeScope::Wallet(id)]).is_empty();
+        // A wallet that has never received its native asset has no holding for it.
+        let mut balances = BTreeMap::from([(native_asset, Amount::ZERO)]);
+        balances.extend(holdings(row)?.into_iter().filter(|(asset, _)| asset.item().is_none()));
+        for (asset, balance) in balances {
+            let thresholds = context.state(|state| max_balance_of(state, id, asset).ok().flatten());
+            let low = thresholds.filter(|thresholds| balance < thresholds.low);
+            let refill = low.and_then(|low| context.state(|state| open_refill(state, id, &low)));
+            let limit = fullest_limit(context, &limits, row.text("wallet"), asset);
+            lines.push(HotBalance { row, asset, balance, thresholds, limit, refill, is_frozen });
+        }
+    }
+    lines.sort_by_key(|line| (line.status().0 != Tone::Held, line.balance.is_zero()));
+    let is_partial = lines.len() > MAX_LINES || u32::try_from(rows.len()) == Ok(MAX_WALLETS);
+    lines.truncate(MAX_LINES);
+    Ok((!lines.is_empty()).then(|| markup(&HotWallets { context, lines, is_partial })))
+}
+
+fn open_refill(state: &State, wallet: WalletId, thresholds: &MaxBalance) -> Option<TransferId> {
+    let mut requests = state.transfers_from(thresholds.colder).map(|(_, request)| request);
+    let refill = requests.find(|request| {
+        request.internal.as_ref().is_some_and(|internal| internal.to == wallet)
+            && request.intent.asset == thresholds.asset
+    });
+    refill.map(|request| request.intent.transfer)
+}
+
+/// Considers the wallet's limits in this asset, in the reference currency and by count.
+fn fullest_limit(
+    context: &PageContext,
+    limits: &[LimitUsed],
+    wallet: &str,
+    asset: Asset,
+) -> Option<LimitUse> {
+    let own = limits.iter().filter(|limit| {
+        limit.subject.as_deref() == Some(wallet)
+            && limit.unit.parse::<Asset>().ok().is_none_or(|limited| limited == asset)
+    });
+    let uses = own.filter_map(|limit| {
+        let (used, max) = (limit.used.parse().ok()?, limit.max.parse().ok()?);
+        Some(LimitUse {
+            used: quantity(&context.tokens, used, &limit.unit),
+            max: quantity(&context.tokens, max, &limit.unit),
+            window: format::duration(limit.window_s),
+            share: thousandths(used, max),
+            is_incomplete: limit.is_incomplete,
+        })
+    });
+    uses.max_by_key(|limit| limit.share)
+}
+
+impl HotBalance<'_> {
+    fn status(&self) -> (Tone, &'static str) {
+        match self.thresholds {
+            _ if self.is_frozen => (Tone::Stopped, "Frozen"),
+            Some(thresholds) if self.balance < thresholds.low => (Tone::Held, "Below minimum"),
+            Some(thresholds) if self.balance > thresholds.max => (Tone::Held, "Above maximum"),
+            Some(_) => (Tone::Paid, "In range"),
+            None => (Tone::Paid, "Active"),
+        }
+    }
+
+    fn status_markup(&self) -> Markup {
+        let (tone, word) = self.status();
+        state_as(tone, word)
+    }
+
+    /// Formats the thresholds as `1 / 4 / 6 BTC`.
+    fn range(&self, context: &PageContext) -> String {
+        let Some(MaxBalance { low, keep, max, .. }) = self.thresholds else {
+            return "Not set".to_owned();
+        };
+        let decimals = context.tokens.decimals(self.asset).unwrap_or(0);
+        let number = |amount| with_commas(&format_amount(amount, decimals));
+        format!(
+            "{} / {} / {}",
+            number(low),
+            number(keep),
+            format::amount_text(&context.tokens, max, self.asset)
+        )
+    }
+}

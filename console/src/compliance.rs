@@ -36,7 +36,7 @@ struct Compliance<'a> {
 }
 
 /// Groups the report's controls by section.
-pub(super) fn sections(report: &EvidenceReport) -> Vec<(String, &[CheckedControl])> {
+fn sections(report: &EvidenceReport) -> Vec<(String, &[CheckedControl])> {
     let chunks =
         report.controls.chunk_by(|left, right| left.control.section == right.control.section);
     let named =
@@ -44,13 +44,13 @@ pub(super) fn sections(report: &EvidenceReport) -> Vec<(String, &[CheckedControl
     named.collect()
 }
 
-pub(super) fn exception_count(report: &EvidenceReport) -> usize {
+fn exception_count(report: &EvidenceReport) -> usize {
     report.controls.iter().map(|checked| checked.exceptions_found.len()).sum()
 }
 
 /// Lists the clauses of standards that require a control, limited to those that a reviewer has
 /// confirmed.
-pub(super) fn confirmed_clauses(control: &Control) -> String {
+fn confirmed_clauses(control: &Control) -> String {
     let clauses = control.clauses.iter().filter(|clause| clause.checked);
     clauses.map(citation).collect::<Vec<_>>().join(", ")
 }
@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         report: report.as_deref(),
         proof: context.newest(&RESERVES, Filter::default(), 1).await?.pop(),
     };
-    context.page("Compliance", &page)
+    context.page("Controls", &page)
 }
 
 #[derive(Template)]
@@ -88,13 +88,13 @@ struct ControlPage<'a> {
 }
 
 /// A control and one violation of it, as rendered by `exceptions.html`.
-pub(super) type Exception<'a> = (&'a Control, &'a ControlResult);
+type Exception<'a> = (&'a Control, &'a ControlResult);
 
 /// The most exceptions that a control's page shows.
 const MAX_EXCEPTIONS: usize = 100;
 
 /// Returns a control's first `limit` exceptions.
-pub(super) fn exceptions(checked: &CheckedControl, limit: usize) -> Vec<Exception<'_>> {
+fn exceptions(checked: &CheckedControl, limit: usize) -> Vec<Exception<'_>> {
     let first = checked.exceptions_found.iter().take(limit);
     first.map(|exception| (&checked.control, exception)).collect()
 }

@@ -1,4 +1,4 @@
-//! `/compliance/reports`: everything that can be printed or downloaded.
+//! `/compliance/reports`: the lists and the evidence that can be downloaded.
 
 use askama::Template;
 use strongroom_api::{
@@ -22,5 +22,5 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     // Routes with `newest` return a single row rather than a list.
     let lists =
         ENDPOINTS.iter().filter(|endpoint| !endpoint.newest && context.may(endpoint.action));
-    context.page("Reports", &Exports { lists: lists.collect() })
+    context.page("Exports", &Exports { lists: lists.collect() })
 }

@@ -23,11 +23,11 @@ mod address;
 mod alerts;
 mod approval_message;
 mod approvals;
+mod asset_coverage;
 pub mod assets;
 mod bulk_approval;
 mod calls;
 mod cells;
-mod chart;
 mod client;
 mod client_statement;
 mod clients;
@@ -40,9 +40,11 @@ mod destinations;
 mod developers;
 pub mod escape;
 mod exports;
+mod figures;
 pub mod format;
 pub mod frame;
 mod freezes;
+mod hot_wallets;
 mod key;
 mod keys;
 mod limits;
@@ -55,6 +57,7 @@ mod new_withdrawal;
 mod observers;
 mod offline_sessions;
 mod overview;
+mod plot;
 mod policy;
 mod policy_change;
 mod policy_text;
@@ -62,7 +65,7 @@ mod queue;
 mod receipts;
 mod reconciliation;
 mod reference;
-mod regulator;
+mod report;
 mod reserves;
 pub mod reserves_check;
 mod rotation;
@@ -74,6 +77,7 @@ pub mod sign_in;
 pub mod site;
 mod stuck;
 mod suspensions;
+mod trends;
 mod users;
 mod wallets;
 mod withdrawal;
@@ -150,11 +154,11 @@ static PAGES: &[PageRoute] = &[
     page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)).live(),
     page("Compliance", "", "/compliance/client-statuses/new", || get(decisions::status)),
     page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
+    page("Reports", "Custody report", "/reports", || get(report::page)),
     page("Reports", "Controls", "/compliance", || get(compliance::page)),
     page("Reports", "", "/compliance/controls/{id}", || get(compliance::control)),
     page("Reports", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
     page("Reports", "Exports", "/compliance/reports", || get(exports::page)),
-    page("Reports", "", "/compliance/report", || get(regulator::page)),
     page("Security", "Events", "/security", || get(security::page)).live(),
     page("Security", "", "/security/events.csv", || get(security::export)),
     page("Security", "Keys", "/security/keys", || get(keys::page)).live(),

@@ -1,9 +1,6 @@
 //! `/`: the overview of holdings, their coverage of client liabilities, and pending work.
 
-use std::{
-    cmp::{Ordering, Reverse},
-    collections::BTreeSet,
-};
+use std::cmp::{Ordering, Reverse};
 
 use askama::Template;
 use strongroom_api::{application::views::TrialBalance, failure::ApiError, rest::Problem};
@@ -11,19 +8,24 @@ use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget,
 use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 
 use crate::{
+    asset_coverage::AssetCoverage,
     cells,
-    chart::chart,
     coverage::coverage_sentence,
     deposits::is_held,
-    escape::Markup,
-    format::{self, Tone, full_amount, joined, link, plain, state_as, thousandths, value},
+    escape::{Markup, markup},
+    figures::{Figure, coverage_percent},
+    format::{Tone, joined, link, plain, state_as, thousandths, value},
     frame::{Page, PageContext},
+    hot_wallets::hot_wallets,
     limits::limits,
+    trends::trends,
     withdrawals::{InState, destination_name, in_progress, stopping_freeze, transfer_state},
 };
 
-/// The most deposits and freezes that are counted. At this number the page adds a `+`.
+/// The most deposits and freezes that are counted.
 const MAX_COUNTED: u32 = 500;
+/// The number of open approval requests from which [`PageContext`] may have left some out.
+const MAX_PROPOSALS: usize = 100;
 /// The most withdrawals that are listed.
 const MAX_WITHDRAWALS: usize = 5;
 
@@ -47,25 +49,15 @@ struct Overview<'a> {
     /// Empty once all steps are done, or after the first deposit.
     first_steps: Vec<FirstStep>,
     figures: [Figure; 4],
-    assets: &'a [AssetTotals],
-    /// The value of all assets that have a price.
-    held_value: Option<Amount>,
-    chart: Option<Markup>,
+    has_assets: bool,
+    trends: Option<Markup>,
+    asset_coverage: Markup,
+    hot_wallets: Option<Markup>,
+    /// The deposits that screening hasn't released yet. Empty if there are none.
+    screened_deposits: String,
     stages: Vec<StageCount>,
     withdrawals: Vec<&'a Row>,
     limits: Option<Markup>,
-}
-
-/// One of the headline numbers.
-struct Figure {
-    title: &'static str,
-    /// `None` if the number is normal.
-    tone: Option<Tone>,
-    number: String,
-    /// Such as `USD`. It may be empty.
-    unit: String,
-    /// The small line below the number.
-    note: Markup,
 }
 
 struct FirstStep {
@@ -84,34 +76,27 @@ struct StageCount {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let mut totals = asset_totals(&context).await?;
+    let totals = asset_totals(&context).await?;
     let in_force = Filter::equals("state", "in_force");
     let freezes = context.readable(&FREEZES, in_force, MAX_COUNTED).await?;
     let states = in_progress(&context).await?;
-    // NFTs are charted with their collection.
-    let charted: BTreeSet<_> = totals.iter().map(|total| total.asset.without_item()).collect();
-    let chart = chart(&context, &charted).await?;
-    let deposits = deposits_figure(&context).await?;
-    let coverage = coverage_sentence(&context, &totals);
-    let held_value = priced_value(&context, &totals, |total| total.held);
-    // Assets with a problem come first, then the most valuable.
-    totals.sort_by_cached_key(|total| {
-        (total.is_balanced && total.held >= total.owed, Reverse(total.share(&context, held_value)))
-    });
+    let asset_coverage = AssetCoverage::new(&context, &totals);
     let page = Overview {
         context: &context,
-        coverage,
+        coverage: coverage_sentence(&context, &totals),
         frozen: frozen_sentence(&context, &freezes),
         first_steps: if totals.is_empty() { first_steps(&context) } else { Vec::new() },
         figures: [
-            owed_figure(&context, &totals),
+            value_figure(&context, "Client assets", "Owed to clients", &totals, |total| total.owed),
+            value_figure(&context, "Own funds", "In house accounts", &totals, |total| total.house),
+            asset_coverage.figure(),
             approvals_figure(&context)?,
-            deposits,
-            freezes_figure(&context, &freezes)?,
         ],
-        assets: &totals,
-        held_value,
-        chart,
+        has_assets: !totals.is_empty(),
+        trends: trends(&context).await?,
+        asset_coverage: markup(&asset_coverage),
+        hot_wallets: hot_wallets(&context).await?,
+        screened_deposits: screened_deposits(&context).await?,
         stages: stage_counts(&states),
         withdrawals: newest_withdrawals(&states),
         limits: limits(&context, None)?,
@@ -160,95 +145,70 @@ const FIRST_STEPS: [[&str; 4]; 3] = [
     ],
 ];
 
-// ---- The four numbers ----
+// ---- The headline numbers ----
 
-fn counted(title: &'static str, count: usize, tone: Tone, note: Markup) -> Figure {
-    let tone = (count > 0).then_some(tone);
-    Figure { title, tone, number: count.to_string(), unit: String::new(), note }
-}
-
-/// Sums the value of `part` over the assets that have a price. Returns `None` if none has.
-fn priced_value(
+/// Shows the value of `part` in the assets that have a price, or else the number of assets.
+fn value_figure(
     context: &PageContext,
+    title: &'static str,
+    meaning: &str,
     totals: &[AssetTotals],
     part: fn(&AssetTotals) -> Amount,
-) -> Option<Amount> {
-    let nonzero = totals.iter().filter(|total| !part(total).is_zero());
-    let mut values = nonzero.filter_map(|total| context.valuation(part(total), total.asset));
-    let first = values.next()?;
-    values.try_fold(first, Amount::checked_add)
-}
-
-fn owed_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
-    let owed: Vec<_> = totals.iter().filter(|total| !total.owed.is_zero()).collect();
-    let unpriced = owed.iter().filter(|total| context.valuation(total.owed, total.asset).is_none());
-    let owed_value = priced_value(context, totals, |total| total.owed);
-    let prices = match (owed_value, unpriced.count()) {
-        (_, 0) => String::new(),
-        (None, _) => " There is no sum without current prices.".to_owned(),
-        (Some(_), unpriced) => {
-            format!(" Assets without a price, and so not in the sum: {unpriced}.")
+) -> Figure {
+    let nonzero: Vec<_> = totals.iter().filter(|total| !part(total).is_zero()).collect();
+    let values = nonzero.iter().filter_map(|total| context.valuation(part(total), total.asset));
+    let values: Vec<_> = values.collect();
+    let (number, unit, caveat) = match (values.len(), nonzero.len() - values.len()) {
+        (0, 0) => ("0".to_owned(), context.currency.as_str(), String::new()),
+        (0, 1) => ("1".to_owned(), "asset", ". No current price".to_owned()),
+        (0, assets) => (assets.to_string(), "assets", ". No current prices".to_owned()),
+        (_, unpriced) => {
+            let sum = values.into_iter().fold(Amount::ZERO, Amount::saturating_add);
+            let caveat = (unpriced > 0).then(|| format!(". Excludes {unpriced} without a price"));
+            (value(sum), context.currency.as_str(), caveat.unwrap_or_default())
         }
     };
-    let house = priced_value(context, totals, |total| total.house);
-    let house = house.map_or_else(String::new, |house| {
-        format!(" Own funds, not included: {}.", context.with_currency(house))
-    });
-    let assets_unit = if owed.len() == 1 { "asset" } else { "assets" };
     Figure {
-        title: "Owed to clients",
-        tone: None,
-        number: owed_value.map_or_else(|| owed.len().to_string(), value),
-        unit: owed_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency.clone()),
-        note: plain(&format!("According to the log.{house}{prices}")),
+        unit: unit.to_owned(),
+        ..Figure::new(title, number, plain(&format!("{meaning}{caveat}")))
     }
 }
 
 fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
-    let proposals = context.proposals_awaiting_vote();
-    let note = match proposals.iter().min_by_key(|proposal| proposal.position()) {
+    const TITLE: &str = "Pending approvals";
+    if !context.may("read_proposals") {
+        return Ok(Figure::new(TITLE, "–", plain("Your role can’t read approval requests")));
+    }
+    let mine = context.proposals_awaiting_vote();
+    let note = match mine.iter().min_by_key(|proposal| proposal.position()) {
         Some(oldest) => joined(&[
-            link("/approvals", "Vote on them"),
+            link("/approvals", &format!("{} for you to approve", context.awaiting_vote.len())),
             plain(", oldest "),
             context.ago(oldest, "opened_at")?,
         ]),
-        None => plain("Nothing waits for you."),
+        None if context.proposals.is_empty() => plain("No open requests"),
+        None => link("/approvals", "Waiting for others"),
     };
-    Ok(counted("For you to approve", context.awaiting_vote.len(), Tone::Waits, note))
+    let open = context.proposals.len().max(context.awaiting_vote.len());
+    let number = format!("{open}{}", if open >= MAX_PROPOSALS { "+" } else { "" });
+    Ok(Figure {
+        tone: (!mine.is_empty()).then_some(Tone::Waits),
+        ..Figure::new(TITLE, number, note)
+    })
 }
 
-async fn deposits_figure(context: &PageContext) -> Result<Figure, ApiError> {
-    let rows = context
-        .newest(&DEPOSITS, Filter::equals("state", "pending_screening"), MAX_COUNTED)
-        .await?;
+async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
+    let pending = Filter::equals("state", "pending_screening");
+    let rows = context.readable(&DEPOSITS, pending, MAX_COUNTED).await?;
     let held = rows.iter().filter(|row| is_held(context, row)).count();
-    let path = "/deposits?state=pending_screening";
-    let note = match (held, rows.len()) {
-        (_, 0) => plain("None is being checked."),
-        (0, checked) => link(path, &format!("{checked} being checked")),
-        _ => link(path, "Compliance decides"),
-    };
-    let mut figure = counted("Deposits to review", held, Tone::Held, note);
-    if u32::try_from(rows.len()) == Ok(MAX_COUNTED) {
-        figure.number.push('+');
-    }
-    Ok(figure)
-}
-
-fn freezes_figure(context: &PageContext, freezes: &[Row]) -> Result<Figure, ApiError> {
-    let note = match freezes.first() {
-        Some(newest) => joined(&[
-            link("/security", "See why"),
-            plain(", since "),
-            context.time(newest, "set_at")?,
-        ]),
-        None => plain("Nothing is frozen."),
-    };
-    let mut figure = counted("Frozen", freezes.len(), Tone::Stopped, note);
-    if u32::try_from(freezes.len()) == Ok(MAX_COUNTED) {
-        figure.number.push('+');
-    }
-    Ok(figure)
+    let more = if u32::try_from(rows.len()) == Ok(MAX_COUNTED) { "+" } else { "" };
+    Ok(match (rows.len(), held) {
+        (0, _) => String::new(),
+        (all, 0) => format!("Deposits pending screening: {all}{more}"),
+        (all, held) => format!(
+            "Deposits pending screening: {all}{more}, of which held for review: {held}{more}"
+        ),
+    })
 }
 
 // ---- Freezes and withdrawals ----
@@ -345,12 +305,7 @@ impl AssetTotals {
     /// Formats `held` as a percentage of `owed`, rounded down. Returns `None` if clients are owed
     /// nothing.
     pub(super) fn coverage(&self) -> Option<String> {
-        let [held, owed] = [self.held, self.owed].map(Amount::units);
-        let permille = match held.checked_mul(1000) {
-            Some(scaled) => scaled.checked_div(owed),
-            None => held.checked_div(owed.div_ceil(1000)),
-        };
-        Some(format!("{} %", Amount::new(permille?).with_decimals(1)))
+        coverage_percent(self.held, self.owed)
     }
 
     /// Returns the operator that compares `held` with `owed`.
@@ -362,15 +317,28 @@ impl AssetTotals {
         }
     }
 
-    /// Renders the exact amount by which `held` falls short of `owed`, if it does.
-    fn missing(&self, context: &PageContext) -> Option<Markup> {
-        let missing = self.owed.checked_sub(self.held).filter(|missing| !missing.is_zero())?;
-        Some(full_amount(&context.tokens, missing, self.asset))
+    /// Creates the totals of an asset without postings.
+    pub(super) const fn zero(asset: Asset) -> Self {
+        let zero = Amount::ZERO;
+        Self {
+            asset,
+            held: zero,
+            cold: zero,
+            warm: zero,
+            owed: zero,
+            house: zero,
+            is_balanced: true,
+        }
     }
 
-    /// Returns the value of `held`, in thousandths of `whole`.
-    fn share(&self, context: &PageContext, whole: Option<Amount>) -> Option<u128> {
-        Some(thousandths(context.valuation(self.held, self.asset)?, whole?))
+    /// Adds the totals of an NFT to those of its collection.
+    pub(super) const fn add(&mut self, item: &Self) {
+        self.held = self.held.saturating_add(item.held);
+        self.cold = self.cold.saturating_add(item.cold);
+        self.warm = self.warm.saturating_add(item.warm);
+        self.owed = self.owed.saturating_add(item.owed);
+        self.house = self.house.saturating_add(item.house);
+        self.is_balanced &= item.is_balanced;
     }
 
     /// Describes the percentages in cold and warm wallets.

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
-    ENTRIES, Filter, Kind, Page, Projection, QueryError, Row, RowPage, TRANSFERS, View,
+    DateRange, ENTRIES, Filter, Kind, Page, PeriodSummary, Projection, QueryError, Row, RowPage,
+    TRANSFERS, ValuationBasis, View,
 };
 
 use super::{
@@ -28,7 +29,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "Returns the trial balance of each asset.",
             "Debits must equal credits. If they don't, the ledger is inconsistent.",
         )
-        .pages(&["/"])
+        .pages(&["/", "/reports"])
         .list_of::<views::TrialBalance>(),
     ]
 }
@@ -220,6 +221,19 @@ impl Application {
     pub async fn balances(&self) -> Result<Vec<views::TrialBalance>, ApiError> {
         let balances = self.read(|view| view.balances()).await?;
         Ok(balances.into_iter().map(views::TrialBalance::from).collect())
+    }
+
+    /// Returns the balances, flows and closing prices of a range of days. They cover all clients,
+    /// so the caller needs the permission `read_balances`.
+    pub async fn period(&self, range: DateRange) -> Result<PeriodSummary, ApiError> {
+        let now = self.bus().now();
+        let basis = self.bus().read(|state| {
+            let source =
+                state.governance.in_force().ok().and_then(|active| active.policy.prices.as_ref());
+            let currency = source.map(|source| source.currency.to_string());
+            ValuationBasis { currency, tokens: state.tokens(), now }
+        });
+        self.read(move |view| view.period(range, &basis)).await
     }
 }
 

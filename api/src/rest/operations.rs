@@ -212,7 +212,6 @@ static OTHERS: &[Other] = &[
             ("GET", "/compliance"),
             ("GET", "/compliance/controls/{id}"),
             ("GET", "/compliance/reports"),
-            ("GET", "/compliance/report"),
         ],
     ),
     ("read_governance", ALL_ROLES, &[]),

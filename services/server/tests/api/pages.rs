@@ -1,19 +1,23 @@
 //! What the console's pages show to different users. Tests with a real browser are in the
 //! workspace's `tests`.
 
-use std::{path::Path, time::Instant};
+use std::{
+    collections::BTreeSet,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
-    Amount, Command, DiscrepancyId, Network,
+    Amount, Command, Date, DiscrepancyId, Network,
     deposit::BlockRef,
     governance::Role,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
 };
 use strongroom_projections::{TRANSACTION, TRANSFERS};
 
-use crate::home::{ServerHome, admin, payment, user};
+use crate::home::{Browser, Running, ServerHome, admin, payment, user};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
@@ -94,7 +98,7 @@ fn multiply(db: &rusqlite::Connection, projection: &str, copies: u32, changes: &
 /// The client of one in a hundred copies.
 const OTHER: &str = "00000000-0000-4000-9000-000000000001";
 
-/// Adds withdrawals, each with its proposal and an entry, to the projections of a stopped server.
+/// Adds withdrawals, each with its proposal, an entry and a posting, to the projections of a stopped server.
 fn add_withdrawals(projections: &Path, copies: u32) {
     let db = rusqlite::Connection::open(projections).unwrap();
     // The indexes of a million rows don't fit into the usual cache.
@@ -129,6 +133,12 @@ fn add_withdrawals(projections: &Path, copies: u32) {
     multiply(&db, "proposals", copies, &[row, position, ("proposal", id), state]);
     let stream = format!("'transfer-' || {id}");
     multiply(&db, "entries", copies, &[row, position, ("stream", stream.as_str())]);
+    let posting =
+        [row, position, ("posting", id), ("transaction", id), ("purpose", "'withdrawal'")];
+    multiply(&db, "postings", copies, &posting);
+    // Reports read daily totals, so their cost grows with the number of days instead.
+    let day = ("day", "date(day, -n || ' days')");
+    multiply(&db, "daily_flows", 730, &[row, day, ("withdrawals", "deposits")]);
 }
 
 /// Returns the paths of withdrawal lists with every filter and sort order, and of the other custody
@@ -167,6 +177,10 @@ fn paths(transfer: &Value) -> Vec<String> {
     paths.push(format!("/clients/{}", text("client")));
     paths.push(format!("/clients/{}/statement", text("client")));
     paths.push("/users".to_owned());
+    let two_years_ago = Date::from_timestamp(strongroom_service::clock::now()).minus(730);
+    paths.extend(["/?days=90".to_owned(), format!("/reports?from={two_years_ago}")]);
+    // No page of this server links to these.
+    paths.push(format!("/compliance/client-statuses/new?client={OTHER}"));
     // These are the sort orders that the page offers. Sorting by `changed_at` is refused as too
     // slow if the date range is far from the start of that order.
     for days in ["since=2023-11-14&until=2023-11-14", "since=2023-11-16"] {
@@ -181,33 +195,148 @@ fn paths(transfer: &Value) -> Vec<String> {
     paths
 }
 
-/// `BENCH_WITHDRAWALS=1000000 cargo test --release -p strongroom-server --test api
-/// pages::pages_stay_small -- --nocapture` prints how long each page takes with a million
-/// withdrawals.
+/// The time within which every page should load, in a release build.
+const PAGE_BUDGET: Duration = Duration::from_millis(100);
+
+/// Returns `true` if `url` is served by `route`, which is in axum's syntax.
+fn is_served_by(url: &str, route: &str) -> bool {
+    let path = url.split(['?', '#']).next().unwrap();
+    let is_match = |(part, pattern): (&str, &str)| part == pattern || pattern.starts_with('{');
+    // A fixed route, such as `/wallets/new`, takes precedence over one with a parameter.
+    let is_shadowed = path != route && strongroom_console::paths().any(|other| other == path);
+    path.split('/').count() == route.split('/').count()
+        && path.split('/').zip(route.split('/')).all(is_match)
+        && !is_shadowed
+}
+
+/// Loads pages as the first user who may open them, and records their times.
+struct PageTimer<'a> {
+    server: &'a Running,
+    /// API tokens of users with different roles.
+    tokens: Vec<String>,
+    /// For the pages that need a session.
+    session: Browser,
+    rounds: usize,
+    /// The links on the pages so far.
+    links: BTreeSet<String>,
+    /// Each page's median time, first time, size and URL.
+    results: Vec<(Duration, Duration, usize, String)>,
+}
+
+impl PageTimer<'_> {
+    async fn load(&self, url: &str, token: Option<&String>) -> (u16, String, Duration) {
+        let started = Instant::now();
+        let (status, page) = if let Some(token) = token {
+            let page = self.server.raw(url, Some(token)).await;
+            (page.status, page.text())
+        } else {
+            let page = self.session.send("GET", url, &[], &Value::Null).await;
+            (page.status, page.body.as_str().unwrap_or_default().to_owned())
+        };
+        (status, page, started.elapsed())
+    }
+
+    async fn measure(&mut self, url: &str) {
+        let mut statuses = Vec::new();
+        for token in self.tokens.iter().map(Some).chain([None]) {
+            let (status, page, first) = self.load(url, token).await;
+            if status != 200 {
+                statuses.push(status);
+                continue;
+            }
+            let mut times = vec![first];
+            for _ in 1..self.rounds {
+                times.push(self.load(url, token).await.2);
+            }
+            times.sort_unstable();
+            // The API reference documents every operation, and a statement has 500 postings.
+            let is_long = url == "/reference" || url.ends_with("/statement");
+            assert!(page.len() < 100_000 || is_long, "{url} has {} bytes", page.len());
+            let links = page.split("href=\"").filter_map(|rest| Some(rest.split_once('"')?.0));
+            self.links.extend(links.map(|link| link.replace("&amp;", "&")));
+            self.results.push((times[times.len() / 2], first, page.len(), url.to_owned()));
+            return;
+        }
+        panic!("no user can open {url}: {statuses:?}");
+    }
+
+    /// Measures the console's remaining routes. For one with a parameter, it follows a link.
+    async fn measure_other_routes(&mut self) {
+        let mut routes: Vec<_> = strongroom_console::paths().collect();
+        routes.sort_by_key(|route| route.contains('{'));
+        for route in routes {
+            if self.results.iter().any(|(.., url)| is_served_by(url, route)) {
+                continue;
+            }
+            let link = self.links.iter().find(|link| is_served_by(link, route)).cloned();
+            let url = if route.contains('{') { link } else { Some(route.to_owned()) };
+            let url = url.unwrap_or_else(|| panic!("no page links to {route}: add it to `paths`"));
+            self.measure(&url).await;
+        }
+    }
+
+    /// Formats the results, with the slowest page last.
+    fn into_table(mut self) -> String {
+        self.results.sort();
+        let mut lines = vec![format!("{:>9} {:>9} {:>7}  page", "median", "first", "bytes")];
+        for (median, first, bytes, url) in &self.results {
+            lines.push(format!("{median:>9.1?} {first:>9.1?} {bytes:>7}  {url}"));
+        }
+        let slow = self.results.iter().filter(|(median, ..)| *median >= PAGE_BUDGET).count();
+        lines.push(format!("{slow} of {} pages took {PAGE_BUDGET:?} or more", self.results.len()));
+        lines.join("\n")
+    }
+}
+
+/// Opens every page of the console. `BENCH_WITHDRAWALS=1000000 cargo test --release -p
+/// strongroom-server --test api pages::pages_stay_small -- --nocapture` prints how long each takes
+/// with a million withdrawals.
 #[tokio::test]
 async fn pages_stay_small_however_many_withdrawals_there_are() {
-    let copies = std::env::var("BENCH_WITHDRAWALS").map_or(1_000, |count| count.parse().unwrap());
+    let benchmark = std::env::var("BENCH_WITHDRAWALS").ok().map(|count| count.parse().unwrap());
+    let copies = benchmark.unwrap_or(1_000);
     let home = ServerHome::new();
-    let ian = home.token("ian");
-    let eve = home.token("eve");
     let server = home.serve().await;
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
-    let response = server.post(&ian, "/transactions", "asked", &body).await;
+    let response = server.post(&home.token("ian"), "/transactions", "asked", &body).await;
     let path = format!("/transactions/{}", response.text("id"));
-    let transfer = server.get(&eve, &path).await.body;
+    let transfer = server.get(&home.token("eve"), &path).await.body;
     server.stop().await;
-    add_withdrawals(&home.path("data/read.db"), copies);
+    let mut tokens = Vec::from(["eve", "cyd", "kim"].map(|name| home.token(name)));
+    tokens.push(home.token_as(Role::Officer));
+    let invitation = home.invite("ada");
+    // The projections must have every entry before rows with later positions are added.
     let server = home.serve().await;
-    let deposits = server.get(&eve, "/deposits").await;
-    let deposit = format!("/deposits/{}", deposits.body["data"][0]["id"].as_str().unwrap());
-    for path in paths(&transfer).into_iter().chain([deposit]) {
-        let reader = if path.starts_with("/withdrawals/new") { &ian } else { &eve };
-        let started = Instant::now();
-        let page = server.raw(&path, Some(reader)).await;
-        println!("{:8.1?} {:6} bytes {path}", started.elapsed(), page.bytes.len());
-        assert_eq!(page.status, 200, "{path}");
-        assert!(page.bytes.len() < 100_000, "{path} has {} bytes", page.bytes.len());
+    server.get(&home.token("eve"), "/balances").await;
+    server.stop().await;
+    let started = Instant::now();
+    add_withdrawals(&home.path("data/read.db"), copies);
+    println!("Added {copies} withdrawals in {:.1?}", started.elapsed());
+
+    let controls = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/controls");
+    let config = format!(
+        "[sign_in]\norigin = \"http://localhost:3008\"\n[controls]\ndirectory = {controls:?}\n"
+    );
+    let server = home.serve_with(&config).await;
+    let mut session = Browser::new(&server);
+    let reply = session.by_invitation(&invitation).await;
+    session.enter(reply);
+    // The background evaluation of the controls would distort the times. Last month's comes last.
+    let evaluated = async {
+        let report = async || server.raw("/reports?period=last_month", Some(&tokens[0])).await;
+        while !report().await.text().contains("controls had exceptions") {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(10), evaluated).await.unwrap();
+    let rounds = if benchmark.is_some() { 5 } else { 1 };
+    let (links, results) = Default::default();
+    let mut timer = PageTimer { server: &server, tokens, session, rounds, links, results };
+    for path in paths(&transfer) {
+        timer.measure(&path).await;
     }
+    timer.measure_other_routes().await;
+    println!("{}", timer.into_table());
     server.stop().await;
 }
 

@@ -11,6 +11,7 @@ mod auto_approvers;
 mod book_transfers;
 mod bulk_approval;
 mod columns;
+mod custody_report;
 mod documents;
 mod events;
 mod graphql;

@@ -30,8 +30,8 @@ fn an_auditor_verifies_receipts_in_the_browser() {
         ("/compliance", "No client has deposited anything yet."),
         ("/compliance/screenings", "Compliance refused nothing."),
         ("/compliance/reserves", "There is no proof of reserves yet."),
-        ("/compliance/reports", "Reports"),
-        ("/compliance/report", "No client has deposited anything yet."),
+        ("/compliance/reports", "Exports"),
+        ("/reports", "Custody report"),
         ("/receipts", "Verify a receipt"),
     ];
     reads(&strongroom, &browser, &empty);
@@ -48,8 +48,8 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     browser.press(Key::Enter);
     browser.await_path(control);
     browser.await_text("main", &transfer);
-    reads(&strongroom, &browser, &[("/compliance/report", "The controls found")]);
-    browser.await_text("main", &transfer);
+    reads(&strongroom, &browser, &[("/reports?period=quarter_to_date", "Custody report")]);
+    browser.await_text("[aria-labelledby='control-exceptions']", "the policy required no check");
 
     verifies(&strongroom, &browser, &transfer, last);
     browser.close(&[]);
@@ -112,7 +112,7 @@ fn an_administrator_reads_nothing_about_compliance() {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.enroll(&strongroom.server.page(&format!("/enroll#{secret}")), "adam");
-    for path in ["/compliance", "/compliance/reserves", "/compliance/report", "/receipts/1"] {
+    for path in ["/compliance", "/compliance/reserves", "/reports", "/receipts/1"] {
         browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", "No access");
         browser.await_text("main", "auditor");

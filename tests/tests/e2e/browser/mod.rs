@@ -23,6 +23,7 @@ mod officer;
 mod officers;
 mod policy;
 mod reserves;
+mod report;
 mod review;
 mod security;
 mod stuck;
@@ -66,9 +67,9 @@ fn add_many_clients(strongroom: &Deployment) {
 }
 
 /// Waits for the overview of a solvent deployment. The first on-chain comparison can finish at any
-/// point of a test, so the heading is either of two.
+/// point of a test, so the summary is either of two.
 fn await_overview(browser: &strongroom_sandbox::browser::Browser) {
-    let heading = browser.await_text("h1", "chain");
+    let summary = browser.await_text("#summary", "chain");
     let expected = ["Balances are not verified on chain", "All client assets are covered."];
-    assert!(expected.iter().any(|start| heading.starts_with(start)), "{heading}");
+    assert!(expected.iter().any(|start| summary.starts_with(start)), "{summary}");
 }

@@ -40,7 +40,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.create_approval_key();
     browser.goto(&strongroom.server.page("/"));
     browser.await_text("section[aria-labelledby='limits']", "client-a-day");
-    browser.await_shown("svg.chart");
+    browser.await_shown(".plot svg");
     browser.assert_fits();
     // The key can't vote until other users have approved it.
     browser.goto(&strongroom.server.page(&page));

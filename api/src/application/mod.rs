@@ -6,6 +6,7 @@ mod api_tokens;
 mod approvals;
 mod assets;
 mod authentication_events;
+pub mod backtest;
 mod book_transfers;
 mod bulk_approval;
 mod calls;

@@ -1,13 +1,12 @@
 //! Backtests a proposed policy against past transfer requests, each evaluated with the log's state
 //! at that time. Knock-on effects of a different decision aren't simulated.
 
-use std::collections::BTreeMap;
-
+use strongroom_api::application::backtest::{PastRequest, PolicyUnderTest};
 use strongroom_domain::{
-    Event, RecordedEntry, State,
-    policy::{AllowlistDates, Policy, PolicyContext, PolicyDecision, PolicyInput},
+    RecordedEntry, State,
+    policy::{Policy, PolicyDecision},
     reason::ReasonRenderer,
-    transfer::{Requested, TransferEvent},
+    transfer::Requested,
 };
 
 /// The result of re-evaluating one past request.
@@ -26,35 +25,10 @@ pub(crate) fn backtest(
     before: &State,
     recorded: &RecordedEntry,
 ) -> Option<BacktestResult> {
-    let requested = recorded.events.iter().find_map(|(_, event)| {
-        let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
-        Some(requested)
-    })?;
-    let Requested { intent, initiator, client, refills, decision: then, .. } = requested;
-    let governance = before.governance.in_force().ok()?;
-    let wallet_tier = before.wallets.get(&intent.wallet)?.active().ok()?.tier;
-    let groups = governance.groups();
-    let since = since(policy, &governance.destinations_since);
-    let proposed = policy.evaluate(&PolicyInput {
-        intent,
-        initiator: *initiator,
-        client: *client,
-        class: policy.class(&before.clients, *client),
-        wallet_tier,
-        at: recorded.time,
-        // Use the latest price known at that time.
-        priced: None,
-        refills: *refills,
-        context: PolicyContext {
-            groups: &groups,
-            destinations_since: &since,
-            usage: &before.usage,
-            // Only signers count usage by their own clock.
-            late: None,
-            prices: &before.prices,
-            wallets: &before.wallets,
-        },
-    });
+    let past = PastRequest::from_entry(recorded)?;
+    let Requested { intent, decision: then, .. } = &past.requested;
+    let under_test = PolicyUnderTest::new(policy, before.governance.in_force().ok()?);
+    let proposed = under_test.evaluate(&past, before, &before.usage, None)?;
     // The proposed policy may list a token that the active policy doesn't.
     let amount = policy.tokens.display_amount(intent.amount, intent.asset);
     let position = recorded.head.position;
@@ -67,22 +41,6 @@ pub(crate) fn backtest(
     );
     let renderer = ReasonRenderer::new(before).with_tokens(&policy.tokens);
     Some(BacktestResult { request, differences: differences(then, &proposed, &renderer) })
-}
-
-/// Returns when each of the proposed policy's destinations was allowlisted. New ones count as
-/// listed from the start, because their cooling-off period would otherwise deny every past request
-/// to them.
-fn since(policy: &Policy, in_force: &AllowlistDates) -> AllowlistDates {
-    let mut since: AllowlistDates = BTreeMap::new();
-    for destination in &policy.destinations {
-        let listed = in_force.get(&destination.network);
-        let listed = listed.and_then(|addresses| addresses.get(&destination.address)).copied();
-        since
-            .entry(destination.network)
-            .or_default()
-            .insert(destination.address.clone(), listed.unwrap_or_default());
-    }
-    since
 }
 
 fn differences(

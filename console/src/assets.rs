@@ -19,6 +19,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("server.js", SCRIPT, include_bytes!("assets/server.js")),
     ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
     ("approval-message.js", SCRIPT, include_bytes!("assets/approval-message.js")),
+    ("policy-draft.js", SCRIPT, include_bytes!("assets/policy-draft.js")),
     ("receipt.js", SCRIPT, include_bytes!("assets/receipt.js")),
     ("case-file.js", SCRIPT, include_bytes!("assets/case-file.js")),
     ("icon.svg", "image/svg+xml", include_bytes!("assets/icon.svg")),

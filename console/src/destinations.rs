@@ -8,7 +8,7 @@ use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
     Address, Amount, Asset, Network,
     governance::ActiveGovernance,
-    policy::{Destination, Policy, RuleEffect, Scope},
+    policy::{Destination, EffectKind, Policy, Scope},
 };
 use strongroom_projections::{DESTINATIONS, Row};
 
@@ -21,7 +21,7 @@ use crate::{
     frame::{Page, PageContext},
     list::{ListFilter, Listing},
     policy::{governance, is_based_on, undecided_changes},
-    policy_change::destination_form,
+    policy_editor::may_edit,
     policy_text::name_of,
 };
 
@@ -42,7 +42,7 @@ struct DestinationsPage<'a> {
     open_networks: String,
     is_change_waiting: bool,
     lines: Vec<DestinationLine<'a>>,
-    form: Option<Markup>,
+    may_edit: bool,
 }
 
 struct DestinationLine<'a> {
@@ -53,6 +53,8 @@ struct DestinationLine<'a> {
     state: Markup,
     /// `None` unless the destination is still in its cooling-off period.
     usable_from: Option<Markup>,
+    /// Why the rules block every withdrawal to the destination, if they do.
+    obstacle: Option<&'static str>,
     paid: Vec<Markup>,
 }
 
@@ -75,11 +77,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_change_waiting: policy
             .is_some_and(|policy| changes.iter().any(|row| is_based_on(row, policy))),
         lines: lines.collect::<Result<_, _>>()?,
-        form: policy
-            .filter(|_| context.may("propose_policy_change"))
-            .map(|policy| destination_form(policy, "", None)),
+        may_edit: policy.is_some() && may_edit(&context),
     };
-    context.page("Destinations", &page)
+    context.page("Address book", &page)
 }
 
 fn line<'a>(
@@ -96,6 +96,7 @@ fn line<'a>(
         clients: String::new(),
         state: state_as(Tone::Ended, "Not listed"),
         usable_from: None,
+        obstacle: None,
         paid: paid.collect(),
     };
     if row.get("listed") == true {
@@ -114,18 +115,14 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
     let dates = governance.destinations_since.get(&line.network);
     let Some(since) = dates.and_then(|dates| dates.get(&destination.address)) else { return };
     let usable_at = since.plus_seconds(policy.cooling_off_s());
-    let permitted = scopes(policy, &RuleEffect::Permit, destination);
-    let forbidden = scopes(policy, &RuleEffect::Forbid, destination);
-    // These scopes are known to select the destination, by its label or as `allowlisted`.
-    let forbids_all = |scope: &&Scope| {
-        let destinations = scope.destinations.clone();
-        scope.covers(&Scope { networks: [line.network].into(), destinations, ..Scope::default() })
-    };
-    if permitted.is_empty() || forbidden.iter().any(forbids_all) {
+    line.obstacle = obstacle(policy, destination);
+    if line.obstacle.is_some() {
         "No clients".clone_into(&mut line.clients);
         line.state = state_as(Tone::Stopped, "Blocked");
         return;
     }
+    let permitted = scopes(policy, EffectKind::Permit, destination);
+    let forbidden = scopes(policy, EffectKind::Forbid, destination);
     let exceptions = if forbidden.is_empty() { "" } else { ", with exceptions" };
     line.clients = format!("{}{exceptions}", clients(context, &permitted));
     if usable_at > context.now {
@@ -137,15 +134,33 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
     }
 }
 
-/// Returns the scopes of the rules with this effect that can apply to a withdrawal to
+/// Returns why the rules block every withdrawal to an allowlisted destination, if they certainly do.
+/// An allowlist entry alone doesn't make an address payable.
+pub(super) fn obstacle(policy: &Policy, destination: &Destination) -> Option<&'static str> {
+    let lacks = |kind| scopes(policy, kind, destination).is_empty();
+    // These scopes are known to select the destination, by its label or as `allowlisted`.
+    let forbids_all = |scope: &&Scope| {
+        let (networks, destinations) = ([destination.network].into(), scope.destinations.clone());
+        scope.covers(&Scope { networks, destinations, ..Scope::default() })
+    };
+    if scopes(policy, EffectKind::Forbid, destination).iter().any(forbids_all) {
+        Some("A rule blocks all withdrawals to it")
+    } else if lacks(EffectKind::Permit) {
+        Some("No rule allows withdrawals to it")
+    } else if lacks(EffectKind::Approvals) && lacks(EffectKind::Tiers) {
+        Some("No rule names approvers for it")
+    } else if lacks(EffectKind::MaxFee) {
+        Some("No rule sets a max network fee for it")
+    } else {
+        None
+    }
+}
+
+/// Returns the scopes of the rules of this kind that can apply to a withdrawal to
 /// `destination`.
-fn scopes<'a>(
-    policy: &'a Policy,
-    effect: &RuleEffect,
-    destination: &Destination,
-) -> Vec<&'a Scope> {
+fn scopes<'a>(policy: &'a Policy, kind: EffectKind, destination: &Destination) -> Vec<&'a Scope> {
     let network = &destination.network;
-    let rules = policy.rules.iter().filter(|rule| rule.effect == *effect);
+    let rules = policy.rules.iter().filter(|rule| rule.effect.kind() == kind);
     let can_apply = |scope: &&Scope| {
         scope.fits_destination(Some(destination))
             && (scope.networks.is_empty() || scope.networks.contains(network))

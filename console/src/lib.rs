@@ -59,7 +59,9 @@ mod offline_sessions;
 mod overview;
 mod plot;
 mod policy;
-mod policy_change;
+mod policy_assets;
+mod policy_editor;
+mod policy_history;
 mod policy_text;
 mod queue;
 mod receipts;
@@ -69,6 +71,7 @@ mod report;
 mod reserves;
 pub mod reserves_check;
 mod rotation;
+mod rule_summary;
 mod screenings;
 mod search;
 mod security;
@@ -149,8 +152,10 @@ static PAGES: &[PageRoute] = &[
     page("Wallets", "", "/wallets/{id}/move", || get(move_funds::page)),
     page("Wallets", "Reconciliation", "/reconciliation", || get(reconciliation::page)).live(),
     page("Policy", "Rules", "/policy", || get(policy::page)),
-    page("Policy", "", "/policy/change", || get(policy_change::page)),
+    page("Policy", "", "/policy/edit", || get(policy_editor::page)),
     page("Policy", "Address book", "/destinations", || get(destinations::page)),
+    page("Policy", "History", "/policy/history", || get(policy_history::page)),
+    page("Policy", "Assets", "/policy/assets", || get(policy_assets::page)),
     page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)).live(),
     page("Compliance", "", "/compliance/client-statuses/new", || get(decisions::status)),
     page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),

@@ -1,6 +1,6 @@
 //! Shows the usage of the policy's velocity limits.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use askama::Template;
 use strongroom_api::{application::views::LimitUsed, failure::ApiError};
@@ -8,7 +8,9 @@ use strongroom_domain::{Amount, Asset, ClientId, Tokens};
 
 use crate::{
     escape::{Markup, markup},
-    format::{count, duration, list_amount, plain, short_id, thousandths, value, words},
+    format::{
+        Tone, count, duration, list_amount, plain, short_id, state_as, thousandths, value, words,
+    },
     frame::PageContext,
 };
 
@@ -118,6 +120,36 @@ pub(super) fn limits(
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
     let is_partial = client.is_none() && !context.state(|state| state.usage.lists_all_groups());
     Ok((!lines.is_empty()).then(|| markup(&Limits { is_partial, ..Limits::new(lines) })))
+}
+
+/// Renders how much of each velocity rule is used, by rule ID. If a rule keeps several sums, such as
+/// one per client, the fullest counts. Empty if the user may not read limits.
+pub(super) fn usage_by_rule(context: &PageContext) -> Result<BTreeMap<String, Markup>, ApiError> {
+    if !context.may("read_limits") {
+        return Ok(BTreeMap::new());
+    }
+    let is_partial = !context.state(|state| state.usage.lists_all_groups());
+    let mut fullest = BTreeMap::<_, Line>::new();
+    for limit in context.application.limits_used(None)? {
+        let mut line = Line::read(&context.tokens, &limit, limit.per.clone())?;
+        if let Some(other) = fullest.get(&limit.rule) {
+            line.share = line.share.max(other.share);
+            line.is_incomplete |= other.is_incomplete;
+        }
+        fullest.insert(limit.rule, line);
+    }
+    let usage = |line: &Line| {
+        let may_be_higher = line.is_incomplete
+            || (is_partial && ["client", "destination"].contains(&line.whose.as_str()));
+        let bound = if may_be_higher { "at least " } else { "" };
+        let whose = match line.whose.as_str() {
+            "all" => String::new(),
+            per => format!(" by the top {per}"),
+        };
+        let text = format!("{bound}{}% used{whose}", line.percent());
+        if line.is_near() { state_as(Tone::Held, &text) } else { plain(&text) }
+    };
+    Ok(fullest.into_iter().map(|(rule, line)| (rule, usage(&line))).collect())
 }
 
 #[cfg(test)]

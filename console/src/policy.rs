@@ -1,11 +1,16 @@
-//! `/policy`: the rules in force, pending changes, and recent changes.
+//! `/policy`: the rules in force, and pending changes.
 
 use askama::Template;
+use serde::Deserialize;
 use serde_json::Value;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
-    Timestamp, approval_message::policy_facts, governance::ActiveGovernance, policy::Policy,
+    Asset, Timestamp, Tokens,
+    approval_message::policy_facts,
+    governance::ActiveGovernance,
+    policy::{EffectKind, Policy, PolicyRule, RuleEffect},
     proposal::Subject,
+    wallet::Tier,
 };
 use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 
@@ -15,52 +20,116 @@ use crate::{
     escape::{Markup, markup},
     format::{capitalized, plain, time, time_left},
     frame::{Page, PageContext},
-    policy_change::value_form,
-    policy_text::{DESTINATION_FACT, differences, readable},
+    limits::usage_by_rule,
+    list::Choice,
+    policy_editor::may_edit,
+    policy_text::{differences, readable},
+    rule_summary::{RuleSummary, admitted_assets, limited_asset, tier_name},
 };
 
 /// The most proposals that are read in each state. Each contains a whole policy.
 const MAX_PROPOSALS: u32 = 10;
-/// How many of the newest policies are read.
+/// How many of the newest policies are searched for the one that a proposal is based on.
 const RECENT_POLICIES: u32 = 4;
 
-/// The headings under which rules are grouped, with their kinds. Other kinds go under
-/// [`OTHER_RULES`].
-const TOPICS: [(&str, &[&str]); 4] = [
-    ("Who must approve a withdrawal", &["tiers", "approvals", "maker_not_checker"]),
-    ("Where money can go", &["permit", "forbid", "allowlist", "own_wallets", "cleared"]),
-    ("How much", &["velocity", "book_velocity", "max_fee", "max_balance"]),
-    ("When", &["hours", "delay"]),
+/// The groups of the table: a title, an explanation, and the kinds of rules.
+const TOPICS: [(&str, &str, &[EffectKind]); 8] = [
+    (
+        "Permissions",
+        "Anything that no rule allows is blocked.",
+        &[EffectKind::Permit, EffectKind::Forbid, EffectKind::OwnWallets],
+    ),
+    (
+        "Approvals",
+        "If several rules match, the highest count per group applies.",
+        &[EffectKind::Approvals, EffectKind::Tiers, EffectKind::MakerNotChecker],
+    ),
+    (
+        "Velocity limits",
+        "Rolling windows. A request that would exceed a limit is blocked.",
+        &[EffectKind::Velocity, EffectKind::BookVelocity],
+    ),
+    (
+        "Timing",
+        "If several delays match, the longest applies.",
+        &[EffectKind::Delay, EffectKind::Allowlist, EffectKind::Hours],
+    ),
+    ("Screening", "Must pass before approvers vote.", &[EffectKind::Cleared]),
+    ("Max network fees", "The highest max fee that a request can set.", &[EffectKind::MaxFee]),
+    (
+        "Wallet balances",
+        "Overflow is automatic. Refills need the colder wallet’s approvers.",
+        &[EffectKind::MaxBalance],
+    ),
+    (
+        "Compromised signers",
+        "If several rules match, key rotation applies.",
+        &[EffectKind::Compromise],
+    ),
 ];
-const OTHER_RULES: &str = "Other rules";
 
 #[derive(Template)]
 #[template(path = "policy.html")]
 struct PolicyPage<'a> {
     context: &'a PageContext,
-    version: u32,
+    policy: &'a Policy,
     since: Option<Markup>,
+    filter: RuleFilter,
+    /// The choices of the filters by wallet tier and by asset.
+    tiers: Vec<Choice>,
+    assets: Vec<Choice>,
     topics: Vec<RuleTopic>,
-    /// The policy's settings other than rules and destinations.
-    settings: Vec<PolicySentence>,
+    /// Each approval group's name and members. Empty if the user may not read users.
+    groups: Vec<(String, String)>,
+    /// The name and description of each setting that has no page of its own.
+    settings: Vec<(String, String)>,
     /// How many changes can still come into force.
     waiting: usize,
-    /// Whether more may be pending than were read.
-    is_more: bool,
     proposed: Vec<ProposedPolicy<'a>>,
-    form: Option<Markup>,
-    /// The newest policies, each with its differences from its predecessor.
-    earlier: Vec<(&'a Row, Markup)>,
+    may_edit: bool,
+}
+
+/// The filters above the table. An empty one matches every rule.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RuleFilter {
+    q: String,
+    tier: String,
+    asset: String,
+}
+
+impl RuleFilter {
+    /// Returns `true` if the rule can apply to the chosen tier and asset, and has the search text.
+    fn matches(&self, rule: &PolicyRule, summary: &RuleSummary) -> bool {
+        let scope = &rule.scope;
+        let has_tier = self.tier.is_empty()
+            || scope.wallet_tiers.is_empty()
+            || scope.wallet_tiers.iter().any(|tier| tier.name() == self.tier);
+        let has_asset = |asset: Asset| {
+            let fee_asset = asset.network().native_asset();
+            (scope.assets.is_empty() || scope.assets.contains(&asset))
+                && (scope.networks.is_empty() || scope.networks.iter().any(|own| own.holds(asset)))
+                && limited_asset(rule).is_none_or(|limited| limited == asset)
+                && !matches!(&rule.effect, RuleEffect::MaxFee(fee) if fee.asset != fee_asset)
+        };
+        let text = format!("{} {}", rule.id, summary.sentence()).to_lowercase();
+        has_tier
+            && self.asset.parse().ok().is_none_or(has_asset)
+            && text.contains(&self.q.trim().to_lowercase())
+    }
 }
 
 struct RuleTopic {
     title: &'static str,
-    rules: Vec<PolicySentence>,
+    explanation: &'static str,
+    rules: Vec<RuleRow>,
 }
 
-struct PolicySentence {
-    name: String,
-    text: String,
+struct RuleRow {
+    id: String,
+    summary: RuleSummary,
+    /// How much of a velocity limit is used.
+    usage: Option<Markup>,
 }
 
 struct ProposedPolicy<'a> {
@@ -72,31 +141,33 @@ struct ProposedPolicy<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let policy = governance(&context)?.policy;
-    let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
-    let row_in_force = recent.iter().find(|row| *row.get("version") == policy.version);
+    let governance = governance(&context)?;
+    let policy = &governance.policy;
+    let newest = context.newest(&POLICIES, Filter::default(), 1).await?;
+    let row_in_force = newest.iter().find(|row| *row.get("version") == policy.version);
     let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
     let since = since.transpose().map_err(ApiError::from)?;
     let mut rows = undecided_changes(&context).await?;
-    let waiting = rows.iter().filter(|row| is_based_on(row, &policy)).count();
-    let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= MAX_PROPOSALS);
+    let waiting = rows.iter().filter(|row| is_based_on(row, policy)).count();
     rows.extend(failed_changes(&context, since.unwrap_or(context.now)).await?);
     let mut proposed = Vec::new();
     for row in &rows {
-        proposed.push(proposed_policy(&context, row, &policy).await?);
+        proposed.push(proposed_policy(&context, row, policy).await?);
     }
-    let (topics, settings) = sentences(&context, &policy);
+    let filter: RuleFilter = context.query()?;
     let page = PolicyPage {
         context: &context,
-        version: policy.version,
+        policy,
         since: since.map(|since| time(since, context.now)),
-        topics,
-        settings,
+        topics: topics(&context, policy, &filter)?,
+        filter,
+        tiers: Tier::ALL.map(|tier| Choice::new(tier.name(), &tier_name(tier))).into(),
+        assets: admitted_assets(policy).into_iter().map(Choice::asset).collect(),
+        groups: approval_groups(&context, &governance),
+        settings: settings(&context, policy),
         waiting,
-        is_more: is_more && waiting > 0,
         proposed,
-        form: context.may("propose_policy_change").then(|| value_form(&policy, "", None)),
-        earlier: enacted_policies(&context, &recent)?,
+        may_edit: may_edit(&context),
     };
     context.page("Policy", &page)
 }
@@ -105,28 +176,50 @@ pub(super) fn governance(context: &PageContext) -> Result<ActiveGovernance, ApiE
     Ok(context.state(|state| state.governance.in_force().cloned())?)
 }
 
-/// Returns the rules grouped by topic, and the policy's other settings.
-fn sentences(context: &PageContext, policy: &Policy) -> (Vec<RuleTopic>, Vec<PolicySentence>) {
-    let mut facts = policy_facts(policy);
-    let titles = TOPICS.into_iter().map(|(title, _)| title).chain([OTHER_RULES]);
-    let mut topics: Vec<_> = titles.map(|title| RuleTopic { title, rules: Vec::new() }).collect();
-    for rule in &policy.rules {
-        let kind = rule.effect.kind().id();
-        let fact = facts.remove(&format!("rule {}", rule.id)).unwrap_or_default();
-        let fact = fact.strip_suffix(&format!(" ({kind})")).unwrap_or(&fact);
-        let text = capitalized(&readable(context, policy, fact));
-        let place = TOPICS.iter().position(|(_, kinds)| kinds.contains(&kind));
-        if let Some(topic) = topics.get_mut(place.unwrap_or(TOPICS.len())) {
-            topic.rules.push(PolicySentence { name: rule.id.to_string(), text });
+/// Groups the rules that match the filter by topic.
+fn topics(
+    context: &PageContext,
+    policy: &Policy,
+    filter: &RuleFilter,
+) -> Result<Vec<RuleTopic>, ApiError> {
+    let mut usage = usage_by_rule(context)?;
+    let mut topics = Vec::new();
+    for (title, explanation, kinds) in TOPICS {
+        let mut rules = Vec::new();
+        for rule in policy.rules.iter().filter(|rule| kinds.contains(&rule.effect.kind())) {
+            let summary = RuleSummary::new(context, policy, rule);
+            if filter.matches(rule, &summary) {
+                let usage = usage.remove(rule.id.as_str());
+                rules.push(RuleRow { id: rule.id.to_string(), summary, usage });
+            }
+        }
+        if !rules.is_empty() {
+            topics.push(RuleTopic { title, explanation, rules });
         }
     }
-    topics.retain(|topic| !topic.rules.is_empty());
-    facts.retain(|name, _| !name.starts_with(DESTINATION_FACT));
-    let settings = facts.iter().map(|(name, fact)| PolicySentence {
-        name: capitalized(name),
-        text: readable(context, policy, fact),
+    Ok(topics)
+}
+
+fn approval_groups(context: &PageContext, governance: &ActiveGovernance) -> Vec<(String, String)> {
+    if !context.may("read_users") {
+        return Vec::new();
+    }
+    let groups = governance.groups().into_iter().map(|(group, members)| {
+        let mut names: Vec<_> = members.iter().map(|id| context.user(&id.to_string())).collect();
+        names.sort();
+        (group.to_string(), names.join(", "))
     });
-    (topics, settings.collect())
+    groups.collect()
+}
+
+/// Describes everything but the rules, destinations, networks and tokens.
+fn settings(context: &PageContext, policy: &Policy) -> Vec<(String, String)> {
+    let mut rest = Policy { rules: Vec::new(), destinations: Vec::new(), ..policy.clone() };
+    rest.tokens = Tokens::default();
+    rest.confirmations.clear();
+    rest.finalized_after.clear();
+    let facts = policy_facts(&rest).into_iter();
+    facts.map(|(name, fact)| (capitalized(&name), readable(context, policy, &fact))).collect()
 }
 
 /// Returns `true` if the proposal is based on `policy`, which it must be in order to succeed it.
@@ -222,16 +315,15 @@ pub(crate) async fn proposal_differences(
     Ok(markup(&OvertakenChange { base_version, version: in_force.version, differences }))
 }
 
-/// Pairs each policy with its differences from its predecessor. `recent` is ordered newest first.
-fn enacted_policies<'a>(
-    context: &PageContext,
-    recent: &'a [Row],
-) -> Result<Vec<(&'a Row, Markup)>, ApiError> {
-    let mut enacted = Vec::new();
-    for (row, previous_row) in recent.iter().zip(recent.iter().skip(1)) {
-        let policy: Policy = row.read("policy")?;
-        let previous: Policy = previous_row.read("policy")?;
-        enacted.push((row, differences(context, &previous, &policy)));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_of_rule_is_under_one_topic() {
+        for kind in EffectKind::ALL {
+            let topics = TOPICS.iter().filter(|(_, _, kinds)| kinds.contains(kind));
+            assert_eq!(topics.count(), 1, "{kind}");
+        }
     }
-    Ok(enacted)
 }

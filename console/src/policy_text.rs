@@ -15,9 +15,6 @@ use crate::{
     frame::PageContext,
 };
 
-/// The common prefix of the facts about destinations: `may pay` and `may call`.
-pub(super) const DESTINATION_FACT: &str = "may ";
-
 #[derive(Template)]
 #[template(path = "policy-differences.html")]
 struct ChangedFacts {
@@ -117,7 +114,7 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
 }
 
 /// Shortens `0.50000000 LTC (50000000 litoshi)` to `0.5 LTC`, and
-/// `a value of 1.50 (150 minor units)` to `1.50 USD`.
+/// `a value of 1.50 (150 minor units)` to `1.50 USD`, and `1 d (86400 s)` to `1 d`.
 fn with_short_amounts(fact: &str, currency: &str) -> String {
     let words: Vec<&str> = fact.split(' ').collect();
     let mut rest = words.as_slice();
@@ -138,6 +135,11 @@ fn leading_amount(words: &[&str], currency: &str) -> Option<(String, usize)> {
         let number =
             with_commas(&cents.strip_prefix('(')?.parse::<Amount>().ok()?.with_decimals(CENTS));
         return Some((format!("{number} {currency}{}", last.strip_prefix("units)")?), 7));
+    }
+    if let [unit @ ("d" | "h" | "min" | "s"), seconds, last, ..] = words
+        && seconds.strip_prefix('(').is_some_and(|seconds| seconds.parse::<u64>().is_ok())
+    {
+        return Some((format!("{unit}{}", last.strip_prefix("s)")?), 3));
     }
     let [number, symbol, base_units, unit @ ..] = words else { return None };
     let is_amount = number.contains('.') && base_units.strip_prefix('(')?.parse::<Amount>().is_ok();
@@ -161,6 +163,7 @@ mod tests {
             ("at most 1000.00000000 LTC (100000000000 litoshi); only", "at most 1,000 LTC; only"),
             ("0.000001 USDC (1 base units) (max_fee)", "0.000001 USDC (max_fee)"),
             ("up to a value of 10000.50 (1000050 minor units), then", "up to 10,000.50 USD, then"),
+            ("within 1 d 2 h (93600 s), per client", "within 1 d 2 h, per client"),
             ("at most 20 transfers (velocity)", "at most 20 transfers (velocity)"),
         ] {
             assert_eq!(with_short_amounts(fact, "USD"), expected);

@@ -215,7 +215,16 @@ static OTHERS: &[Other] = &[
         ],
     ),
     ("read_governance", ALL_ROLES, &[]),
-    ("read_policy", ALL_ROLES, &[("GET", "/policy"), ("GET", "/policy/change")]),
+    (
+        "read_policy",
+        ALL_ROLES,
+        &[
+            ("GET", "/policy"),
+            ("GET", "/policy/edit"),
+            ("GET", "/policy/assets"),
+            ("GET", "/policy/history"),
+        ],
+    ),
     ("read_signers", ALL_ROLES, &[]),
 ];
 

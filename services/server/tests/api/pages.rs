@@ -173,6 +173,7 @@ fn paths(transfer: &Value) -> Vec<String> {
     paths.push(format!("/withdrawals/new?client={}", text("client")));
     paths.extend(["/security", "/security/log", "/security/log?stream=freezes"].map(str::to_owned));
     paths.extend(["/policy", "/destinations", "/destinations?q=unknown"].map(str::to_owned));
+    paths.extend(["/policy/edit", "/policy/assets", "/policy/history"].map(str::to_owned));
     paths.push(format!("/withdrawals/{}", text("transaction")));
     paths.push(format!("/clients/{}", text("client")));
     paths.push(format!("/clients/{}/statement", text("client")));

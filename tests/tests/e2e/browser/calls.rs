@@ -33,11 +33,14 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     browser.goto(&strongroom.server.page("/destinations"));
     browser.click_on("Only calls");
     browser.await_text("main table", MINT);
-    browser.goto(&strongroom.server.page("/policy"));
+    browser.goto(&strongroom.server.page("/policy/history"));
     browser.await_text("main", MINT);
-    let edit = format!("name=other&network={NETWORK}&address={}", unowned_address(NETWORK));
-    browser.goto(&strongroom.server.page(&format!("/policy/change?{edit}")));
-    let draft = browser.await_shown("#draft").attribute("data-question").unwrap();
+    let edit = format!(
+        "add=destination&save&name=other&network={NETWORK}&address={}",
+        unowned_address(NETWORK)
+    );
+    browser.goto(&strongroom.server.page(&format!("/policy/edit?{edit}")));
+    let draft = browser.find("#draft").unwrap().attribute("data-question").unwrap();
     assert!(draft.contains(MINT), "another change keeps the functions: {draft}");
 
     browser.goto(&strongroom.server.page(&format!("/withdrawals/new?account={}", custody.account)));

@@ -91,7 +91,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
 }
 
 /// Returns everything that is wrong with the page that is shown.
-fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
+pub(super) fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
     save_picture(browser, path, device);
     let mut faults = browser.accessibility_faults();
     faults.extend(browser.horizontal_overflow());

@@ -7,7 +7,8 @@ use askama::{Template, filters::Safe};
 use qrcode::{Color, QrCode};
 use strongroom_api::rest::encoded;
 use strongroom_domain::{
-    Amount, Asset, Network, NetworkClass, Timestamp, Tokens, UserId, policy::format_amount,
+    Amount, Asset, Network, NetworkClass, PublicNames, Timestamp, Tokens, UserId,
+    policy::format_amount,
 };
 use strongroom_projections::Row;
 
@@ -160,19 +161,18 @@ pub fn network_name(network: Network) -> String {
 /// Renders a link to a transaction in a block explorer, labeled with the explorer's host. Empty if
 /// the network has no explorer.
 pub fn explorer_link(network: Network, transaction: &str) -> Markup {
-    let Some(names) = network.public_names() else { return plain("") };
-    let host = names.explorer.split('/').nth(2).unwrap_or_default();
-    link(&format!("{}{}", names.explorer, encoded(transaction)), host)
+    link_to_explorer(network, |names| names.transaction_path, transaction)
 }
 
 /// Like [`explorer_link`], for an address.
 pub fn address_explorer_link(network: Network, address: &str) -> Markup {
-    // The explorers' URLs for addresses differ from those for transactions in the last segment.
-    let explorer = network.public_names().map(|names| names.explorer.trim_end_matches('/'));
-    let Some((base, _)) = explorer.and_then(|url| url.rsplit_once('/')) else { return plain("") };
-    let segment = if network == Network::STARKNET { "contract" } else { "address" };
-    let host = base.split('/').nth(2).unwrap_or_default();
-    link(&format!("{base}/{segment}/{}", encoded(address)), host)
+    link_to_explorer(network, |names| names.address_path, address)
+}
+
+fn link_to_explorer(network: Network, path: fn(&PublicNames) -> &str, id: &str) -> Markup {
+    let Some(names) = network.public_names() else { return plain("") };
+    let host = names.explorer.split('/').nth(2).unwrap_or_default();
+    link(&format!("{}{}{}", names.explorer, path(&names), encoded(id)), host)
 }
 
 // ---- Addresses, IDs and names ----
@@ -632,7 +632,7 @@ mod tests {
 
     #[test]
     fn only_mainnets_link_to_an_explorer() {
-        let shown = explorer_link(Network::ETHEREUM, "0x30/..").0;
+        let shown = explorer_link(Network::ETHEREUM, "30/..").0;
         assert_eq!(shown, "<a href=\"https://etherscan.io/tx/0x30%2F..\">etherscan.io</a>");
         assert_eq!(explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");
         let shown = address_explorer_link(Network::TRON, "TR7").0;

@@ -96,8 +96,13 @@ pub struct PublicNames {
     pub network: &'static str,
     /// The native asset's common name, such as `Ether`.
     pub asset: &'static str,
-    /// A block explorer's URL prefix, to which a transaction ID is appended.
+    /// A block explorer's base URL, with a trailing slash.
     pub explorer: &'static str,
+    /// What the explorer's URLs have between the base and a [`Txid`](crate::Txid), including any
+    /// `0x`, which the log omits.
+    pub transaction_path: &'static str,
+    /// What they have between the base and an address.
+    pub address_path: &'static str,
 }
 
 /// Whether a transaction can cap its total fee.
@@ -200,8 +205,14 @@ macro_rules! public_names {
     () => {
         None
     };
-    ($network:literal, $asset:literal, $explorer:literal) => {
-        Some(PublicNames { network: $network, asset: $asset, explorer: $explorer })
+    ($network:literal, $asset:literal, $explorer:literal, $transaction:literal, $address:literal) => {
+        Some(PublicNames {
+            network: $network,
+            asset: $asset,
+            explorer: $explorer,
+            transaction_path: $transaction,
+            address_path: $address,
+        })
     };
 }
 
@@ -269,7 +280,7 @@ networks! {
     // => mainnets only: display names of the network and its native asset, and the explorer URL
     /// Bitcoin mainnet.
     BITCOIN: "bitcoin", Mainnet, "bip122:000000000019d6689c085ae165831e93", Utxo, NativeOnly, Taproot, Capped, Node, 600_000, 6, "BTC", 8, "satoshi"
-        => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
+        => "Bitcoin", "Bitcoin", "https://mempool.space/", "tx/", "address/";
     /// Bitcoin's default signet (BIP 325).
     BITCOIN_SIGNET: "bitcoin-signet", Testnet, "bip122:00000008819873e925422c1ff0f99f7c", Utxo, NativeOnly, Taproot, Capped, Node, 600_000, 6, "BTC", 8, "satoshi";
     /// Bitcoin's testnet4 (BIP 94).
@@ -278,20 +289,20 @@ networks! {
     BITCOIN_REGTEST: "bitcoin-regtest", Local, "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Taproot, Capped, Node, 0, 6, "BTC", 8, "satoshi";
     /// Litecoin mainnet.
     LITECOIN: "litecoin", Mainnet, "bip122:12a765e31ffd4059bada1e25190f6e98", Utxo, NativeOnly, Taproot, Capped, Node, 150_000, 12, "LTC", 8, "litoshi"
-        => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
+        => "Litecoin", "Litecoin", "https://litecoinspace.org/", "tx/", "address/";
     /// Litecoin's testnet.
     LITECOIN_TESTNET: "litecoin-testnet", Testnet, "bip122:4966625a4b2851d9fdee139e56211a0d", Utxo, NativeOnly, Taproot, Capped, Node, 150_000, 12, "LTC", 8, "litoshi";
     /// A local Litecoin regtest chain.
     LITECOIN_REGTEST: "litecoin-regtest", Local, "bip122:530827f38f93b43ed12af0b3ad25a288", Utxo, NativeOnly, Taproot, Capped, Node, 0, 6, "LTC", 8, "litoshi";
     /// Bitcoin Cash mainnet. Its CAIP-2 ID names the first block after the fork from Bitcoin.
     BITCOIN_CASH: "bitcoin-cash", Mainnet, "bip122:000000000000000000651ef99cb9fcbe", Utxo, NativeOnly, Ecdsa, Capped, Node, 600_000, 12, "BCH", 8, "satoshi"
-        => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
+        => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/", "transaction/", "address/";
     /// A local Bitcoin Cash regtest chain. It shares its genesis block, and so its CAIP-2 ID, with
     /// Bitcoin's regtest.
     BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", Local, "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Ecdsa, Capped, Node, 0, 6, "BCH", 8, "satoshi";
     /// Ethereum mainnet.
     ETHEREUM: "ethereum", Mainnet, "eip155:1", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 12_000, 64, "ETH", 18, "wei"
-        => "Ethereum", "Ether", "https://etherscan.io/tx/";
+        => "Ethereum", "Ether", "https://etherscan.io/", "tx/0x", "address/";
     /// Ethereum's Sepolia testnet.
     ETHEREUM_SEPOLIA: "ethereum-sepolia", Testnet, "eip155:11155111", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 12_000, 64, "ETH", 18, "wei";
     /// Ethereum's Hoodi testnet.
@@ -300,52 +311,52 @@ networks! {
     ETHEREUM_DEV: "ethereum-dev", Local, "eip155:31337", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 0, 6, "ETH", 18, "wei";
     /// Polygon PoS mainnet.
     POLYGON: "polygon", Mainnet, "eip155:137", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 2_000, 32, "POL", 18, "wei"
-        => "Polygon", "Polygon", "https://polygonscan.com/tx/";
+        => "Polygon", "Polygon", "https://polygonscan.com/", "tx/0x", "address/";
     /// Polygon's Amoy testnet.
     POLYGON_AMOY: "polygon-amoy", Testnet, "eip155:80002", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 2_000, 32, "POL", 18, "wei";
     /// BNB Smart Chain mainnet.
     BSC: "bsc", Mainnet, "eip155:56", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, 32, "BNB", 18, "wei"
-        => "BNB Chain", "BNB", "https://bscscan.com/tx/";
+        => "BNB Chain", "BNB", "https://bscscan.com/", "tx/0x", "address/";
     /// BNB Smart Chain's testnet.
     BSC_TESTNET: "bsc-testnet", Testnet, "eip155:97", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, 32, "BNB", 18, "wei";
     /// Arbitrum One.
     ARBITRUM: "arbitrum", Mainnet, "eip155:42161", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, 3_600, "ETH", 18, "wei"
-        => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
+        => "Arbitrum", "Ether", "https://arbiscan.io/", "tx/0x", "address/";
     /// Arbitrum's Sepolia testnet.
     ARBITRUM_SEPOLIA: "arbitrum-sepolia", Testnet, "eip155:421614", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, 3_600, "ETH", 18, "wei";
     /// Optimism mainnet. A transaction can't cap its L1 data fee.
     OPTIMISM: "optimism", Mainnet, "eip155:10", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, 450, "ETH", 18, "wei"
-        => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
+        => "Optimism", "Ether", "https://optimistic.etherscan.io/", "tx/0x", "address/";
     /// Optimism's Sepolia testnet.
     OPTIMISM_SEPOLIA: "optimism-sepolia", Testnet, "eip155:11155420", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, 450, "ETH", 18, "wei";
     /// Base mainnet, which has Optimism's fee model. The block interval is that of the Denim upgrade.
     BASE: "base", Mainnet, "eip155:8453", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 200, 4_500, "ETH", 18, "wei"
-        => "Base", "Ether", "https://basescan.org/tx/";
+        => "Base", "Ether", "https://basescan.org/", "tx/0x", "address/";
     /// Base's Sepolia testnet.
     BASE_SEPOLIA: "base-sepolia", Testnet, "eip155:84532", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 200, 4_500, "ETH", 18, "wei";
     /// Avalanche's C-Chain.
     AVALANCHE: "avalanche", Mainnet, "eip155:43114", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 1_700, 1, "AVAX", 18, "wei"
-        => "Avalanche", "Avalanche", "https://snowtrace.io/tx/";
+        => "Avalanche", "Avalanche", "https://snowtrace.io/", "tx/0x", "address/";
     /// The C-Chain of Avalanche's Fuji testnet.
     AVALANCHE_FUJI: "avalanche-fuji", Testnet, "eip155:43113", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 1_700, 1, "AVAX", 18, "wei";
     /// Solana mainnet.
     SOLANA: "solana", Mainnet, "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, 1, "SOL", 9, "lamport"
-        => "Solana", "Solana", "https://explorer.solana.com/tx/";
+        => "Solana", "Solana", "https://explorer.solana.com/", "tx/", "address/";
     /// Solana's public devnet.
     SOLANA_DEVNET: "solana-devnet", Testnet, "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, 1, "SOL", 9, "lamport";
     /// Tron mainnet.
     TRON: "tron", Mainnet, "tron:728126428", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, 1, "TRX", 6, "sun"
-        => "Tron", "Tron", "https://tronscan.org/#/transaction/";
+        => "Tron", "Tron", "https://tronscan.org/#/", "transaction/", "address/";
     /// Tron's public Nile testnet.
     TRON_NILE: "tron-nile", Testnet, "tron:3448148188", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, 1, "TRX", 6, "sun";
     /// Cardano mainnet.
     CARDANO: "cardano", Mainnet, "cardano:1-764824073", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, 15, "ADA", 6, "lovelace"
-        => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
+        => "Cardano", "Cardano", "https://cardanoscan.io/", "transaction/", "address/";
     /// Cardano's public pre-production testnet, which is upgraded along with mainnet.
     CARDANO_PREPROD: "cardano-preprod", Testnet, "cardano:0-1", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, 15, "ADA", 6, "lovelace";
     /// Starknet mainnet.
     STARKNET: "starknet", Mainnet, "starknet:SN_MAIN", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, 225, "STRK", 18, "fri"
-        => "Starknet", "Starknet", "https://voyager.online/tx/";
+        => "Starknet", "Starknet", "https://voyager.online/", "tx/0x", "contract/";
     /// Starknet's public Sepolia testnet.
     STARKNET_SEPOLIA: "starknet-sepolia", Testnet, "starknet:SN_SEPOLIA", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, 225, "STRK", 18, "fri";
     /// A local development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are

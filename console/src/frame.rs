@@ -248,10 +248,13 @@ impl PageContext {
         let menu = MenuView {
             item: route.map_or("", |page| page.item),
             origin: "",
+            compliance_origin: self
+                .compliance_origin()
+                .filter(|_| self.caller.roles.contains(&Role::Compliance) && !self.is_mirror()),
             is_offered: &|page| is_in_menu(&self.address, page) && self.may_open(page.path),
             counts: &counts,
         };
-        let main = with_tabs(main, menu.tabs(menu.item, &self.path));
+        let main = with_tabs(main, menu.tabs(menu.item, route.map_or("", |page| page.tab)));
         let navigation = Navigation {
             groups: menu.groups(),
             is_live: route.is_some_and(|page| page.is_live),
@@ -333,29 +336,25 @@ impl Page {
         Self { title, navigation: None, is_narrow: true, main }
     }
 
-    /// Creates a page of the compliance server, which has its own navigation. `section_paths` holds
-    /// the name and path of each tab, and `here` is the current tab's name.
+    /// Creates a page of the compliance server, whose menu links to `custody_origin` for all other
+    /// pages. `here` is the current tab's name.
     pub fn for_compliance(
         title: &str,
         main: &impl Template,
-        section_paths: &[(&'static str, &'static str)],
         here: &str,
-        me: UserId,
+        custody_origin: &str,
     ) -> Self {
-        let tab = |(name, path): &(&'static str, &str)| Link {
-            name,
-            url: (*path).to_owned(),
-            is_here: *name == here,
-            ..Link::default()
+        let menu = MenuView {
+            item: "Compliance",
+            origin: custody_origin,
+            compliance_origin: Some(""),
+            is_offered: &|_| true,
+            counts: &[],
         };
-        let menu = MenuView { item: "Compliance", origin: "", is_offered: &|_| true, counts: &[] };
-        let navigation = Navigation {
-            groups: menu.groups(),
-            user: user(&me.to_string(), ""),
-            ..Navigation::default()
-        };
+        let user = "Your keys".to_owned();
+        let navigation = Navigation { groups: menu.groups(), user, ..Navigation::default() };
         let title = title.to_owned();
-        let main = with_tabs(markup(main), section_paths.iter().map(tab).collect());
+        let main = with_tabs(markup(main), menu.tabs(menu.item, here));
         Self { title, navigation: Some(navigation), is_narrow: false, main }
     }
 
@@ -488,6 +487,7 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
         groups: MenuView {
             item: "",
             origin: "",
+            compliance_origin: None,
             is_offered: &|page| is_in_menu(address, page),
             counts: &[],
         }

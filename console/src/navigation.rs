@@ -40,6 +40,14 @@ static MENU: &[MenuItem] = &[
     item("Administration", "Developers", "Custody", "M5 4.5 1.5 8 5 11.5M11 4.5 14.5 8 11 11.5M9 3 7 13"),
 ];
 
+/// The names and paths of the compliance server's tabs, which come first in their menu item.
+const COMPLIANCE_SERVER_TABS: [(&str, &str); 4] = [
+    ("Review queue", "/reviews"),
+    ("Messages", "/messages"),
+    ("Clients", "/clients"),
+    ("Cases", "/cases"),
+];
+
 /// Returns the menu item with this name.
 pub(super) fn menu_item(name: &str) -> Option<&'static MenuItem> {
     MENU.iter().find(|item| item.name == name)
@@ -75,6 +83,8 @@ pub(super) struct MenuView<'a> {
     pub(super) item: &'a str,
     /// The origin to prefix paths with. Empty if this server redirects to them itself.
     pub(super) origin: &'a str,
+    /// Like `origin`, for the compliance server's pages. `None` if the user can't open them.
+    pub(super) compliance_origin: Option<&'a str>,
     /// Whether the user can open a page.
     pub(super) is_offered: &'a dyn Fn(&PageRoute) -> bool,
     /// The badges, by the path of a tab.
@@ -82,20 +92,29 @@ pub(super) struct MenuView<'a> {
 }
 
 impl MenuView<'_> {
-    /// Returns a link to the first page of each of an item's tabs.
-    pub(super) fn tabs(&self, item: &str, path: &str) -> Vec<Link> {
+    /// Returns an item's tabs, of which the one named `here` is current.
+    pub(super) fn tabs(&self, item: &str, here: &str) -> Vec<Link> {
         let pages = PAGES.iter().filter(|page| page.item == item && !page.tab.is_empty());
         let link = |page: &PageRoute| {
             let count = self.counts.iter().find(|(counted, _)| *counted == page.path);
             Link {
                 name: page.tab,
                 url: format!("{}{}", self.origin, page.path),
-                is_here: page.path == path,
+                is_here: page.tab == here,
                 count: count.map_or(0, |(_, count)| *count),
                 icon: "",
             }
         };
-        pages.filter(|page| (self.is_offered)(page)).map(link).collect()
+        let origin = self.compliance_origin.filter(|_| item == "Compliance");
+        let remote = origin.into_iter().flat_map(|origin| {
+            COMPLIANCE_SERVER_TABS.map(|(name, path)| Link {
+                name,
+                url: format!("{origin}{path}"),
+                is_here: name == here,
+                ..Link::default()
+            })
+        });
+        remote.chain(pages.filter(|page| (self.is_offered)(page)).map(link)).collect()
     }
 
     /// Returns the menu, without the items of which the user can open no tab.
@@ -143,6 +162,7 @@ mod tests {
         let view = MenuView {
             item: "Transactions",
             origin: "",
+            compliance_origin: None,
             is_offered: &|page| !["/withdrawals", "/developers"].contains(&page.path),
             counts: &[("/approvals", 3)],
         };

@@ -57,13 +57,6 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The landing page.
 const START: &str = "/reviews";
 
-const SECTIONS: &[(&str, &str)] = &[
-    ("Review queue", START),
-    ("Messages", "/messages"),
-    ("Clients", "/clients"),
-    ("Cases", "/cases"),
-];
-
 /// The console's shared state.
 #[derive(Clone)]
 pub(crate) struct Site {
@@ -143,7 +136,7 @@ impl FromRequestParts<Site> for Officer {
 
 impl Officer {
     fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
-        Page::for_compliance(title, main, SECTIONS, here, self.user)
+        Page::for_compliance(title, main, here, &self.site.server)
     }
 
     /// Sends a request to the custody server, and returns its response.

@@ -8,14 +8,14 @@ use strongroom_api::{
     controls::Controls,
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
-    sign_in::{SignInError, Site},
+    sign_in::{AuthenticationMonitor, CopiedPasskeys, SignIn, SignInError, Site},
 };
 use strongroom_commands::{
     Bus, ChainNodes, PortError,
     allowances::Allowances,
     ceremony::Ceremonies,
     checkpoints::Checkpoints,
-    deadlines::{Pending, SendReminder},
+    deadlines::{Deadlines, Pending, SendReminder},
     deposits::Blocks,
     emergencies::Emergencies,
     internal_transfers::InternalTransfers,
@@ -228,8 +228,26 @@ pub(super) async fn open_webhooks(
     Ok(webhooks)
 }
 
+/// Starts the jobs that watch sign-ins and deadlines, and those that deliver alerts.
+pub(super) async fn start_alerting(
+    config: &Config,
+    sign_in: &Arc<SignIn>,
+    bus: &Bus,
+    webhooks: &Webhooks,
+    state: &ServerState,
+    worker: &mut Worker,
+) -> Result<AlertBoard, SignInError> {
+    worker.start(CopiedPasskeys(Arc::clone(sign_in)));
+    AuthenticationMonitor::start(sign_in, worker);
+    let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
+    worker.start(alerts.clone());
+    worker.start(Deadlines::new(bus.clone(), reminder_sender(webhooks)));
+    start_mail(config, sign_in.site(), bus, &alerts, state, worker)?;
+    Ok(alerts)
+}
+
 /// Returns the function that sends a reminder to the webhooks.
-pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
+fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
     let webhooks = webhooks.clone();
     Box::new(move |reminder| {
         let (deadline, approval, transaction) = match reminder.pending {
@@ -250,7 +268,7 @@ pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
 
 /// Starts the email job, if it is configured. Links in emails point to `site`, or to a console
 /// section's own origin.
-pub(super) fn start_mail(
+fn start_mail(
     config: &Config,
     site: &Site,
     bus: &Bus,

@@ -55,12 +55,11 @@ use strongroom_api::{
     authorization::{Authorization, AuthorizationConfig},
     config::Config,
     rest::operations,
-    sign_in::{AuthenticationMonitor, Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
+    sign_in::{Clock, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
     Bus, LogClock,
     bus::SnapshotFile,
-    deadlines::Deadlines,
     worker::{Wakeup, Worker},
 };
 use strongroom_credentials::ServiceKind;
@@ -68,7 +67,6 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_store::{AppendLog, Position};
-use strongroom_webhooks::alerts::AlertBoard;
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -163,15 +161,8 @@ impl Server {
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
             ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;
-        let reached = |position| _ = reached.send_replace(position);
         let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
-        let log_clock = LogClock::new(clock::now);
-        let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
-        // Write the snapshot now, while nothing else uses the bus.
-        snapshots.write_if_due(&bus, SNAPSHOT_AFTER_ENTRIES).await;
-        if bus.read(|state| state.governance.in_force().is_err()) {
-            return Err(ServeError::NoGovernance);
-        }
+        let bus = replay_log(log, &snapshots, &reached).await?;
         bus.read(|state| keys.check(state))?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
@@ -201,22 +192,16 @@ impl Server {
             jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker)?;
         worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
-        worker.start(CopiedPasskeys(Arc::clone(&sign_in)));
-        AuthenticationMonitor::start(&sign_in, &mut worker);
         outbox::start(&webhooks, &state, &bus, &projections, &mut worker);
-        let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
-        worker.start(alerts.clone());
-        worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
-        jobs::start_mail(&config, sign_in.site(), &bus, &alerts, &state, &mut worker)?;
-        let (last_backup, reserves_directory) = (directory.last_backup(), directory.reserves());
-        let authentication = sign_in.authentication_log().clone();
+        let alerts =
+            jobs::start_alerting(&config, &sign_in, &bus, &webhooks, &state, &mut worker).await?;
         let custody = CustodyParts {
             signers,
-            authentication,
+            authentication: sign_in.authentication_log().clone(),
             checkpoints,
             controls,
-            last_backup,
-            reserves_directory,
+            last_backup: directory.last_backup(),
+            reserves_directory: directory.reserves(),
         };
         let parts = ApplicationParts {
             host: Host::Custody(custody),
@@ -278,6 +263,23 @@ impl Server {
         tracing::info!("stopped");
         result
     }
+}
+
+/// Rebuilds the state from the snapshot and the log, and reports each position reached.
+async fn replay_log(
+    log: Arc<dyn AppendLog>,
+    snapshots: &SnapshotFile,
+    reached: &watch::Sender<Position>,
+) -> Result<Bus, ServeError> {
+    let reached = |position| _ = reached.send_replace(position);
+    let log_clock = LogClock::new(clock::now);
+    let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
+    // Write the snapshot now, while nothing else uses the bus.
+    snapshots.write_if_due(&bus, SNAPSHOT_AFTER_ENTRIES).await;
+    if bus.read(|state| state.governance.in_force().is_err()) {
+        return Err(ServeError::NoGovernance);
+    }
+    Ok(bus)
 }
 
 /// Spawns the task that keeps the projections up to date. It ends only on failure.

@@ -50,13 +50,11 @@ impl Controls {
         projections: Projections,
     ) -> Result<Self, ControlError> {
         let (controls, errors) = read_controls(Some(directory));
-        match errors.into_iter().next() {
-            Some(error) => Err(error),
-            None => {
-                let (newest, past) = Default::default();
-                Ok(Self(Arc::new(Inner { bus, projections, controls, newest, past })))
-            }
+        if let Some(error) = errors.into_iter().next() {
+            return Err(error);
         }
+        let (newest, past) = Default::default();
+        Ok(Self(Arc::new(Inner { bus, projections, controls, newest, past })))
     }
 
     /// Returns the latest report, or `None` until the first evaluation has finished.

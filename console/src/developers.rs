@@ -152,13 +152,13 @@ fn is_suspended(context: &PageContext, account: &ServiceAccount) -> bool {
     })
 }
 
-fn expiry(context: &PageContext, at: &Timestamp) -> Markup {
-    match seconds_between(context.now, *at) {
+fn expiry(context: &PageContext, at: Timestamp) -> Markup {
+    match seconds_between(context.now, at) {
         0 => state_as(Tone::Ended, "Expired"),
         left @ ..EXPIRY_WARNING_S => {
             state_as(Tone::Held, &format!("In {}", format::duration(left)))
         }
-        _ => format::time(*at, context.now),
+        _ => format::time(at, context.now),
     }
 }
 

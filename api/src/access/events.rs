@@ -358,7 +358,7 @@ impl AuthenticationLog {
         }
         let hours = self.0.state.list::<serde::de::IgnoredAny>(HOUR_PREFIX).await?;
         let expired = hours.iter().filter(|hour| hour.key() < first_key.as_str());
-        let changes: Vec<_> = expired.map(|hour| hour.delete()).collect();
+        let changes: Vec<_> = expired.map(strongroom_service::state::LoadedValue::delete).collect();
         if !changes.is_empty() {
             self.0.state.write(changes).await?;
         }

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap, net::IpAddr};
 
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{Date, Timestamp};
+use strongroom_domain::{Amount, Date, Timestamp};
 use strongroom_projections::{Filter, PAGE_LIMIT, SECURITY_EVENTS};
 
 use super::{DAY_S, events::may_see};
@@ -56,7 +56,7 @@ impl Failures {
     pub(super) fn bars(&self) -> Vec<Bar> {
         let bar = |(hour, count): (u32, u64)| {
             let height = count.saturating_mul(100).div_ceil(self.peak());
-            let x = format!("{:.2}", f64::from(hour) * 100.0 / 24.0);
+            let x = Amount::new(u128::from(hour) * 10_000 / 24).with_decimals(2);
             Bar { x, y: 100_u64.saturating_sub(height), height }
         };
         (0..).zip(self.hours).filter(|(_, count)| *count > 0).map(bar).collect()

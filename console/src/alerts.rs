@@ -8,8 +8,9 @@ use serde_json::Value;
 use strongroom_api::{application::views::Alert, rest::encoded, sign_in::AuthenticationMonitor};
 use strongroom_commands::worker::Job as _;
 use strongroom_domain::{
-    AccountId, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId, UserId,
-    WalletId, labels::LabelTarget, transfer::Transfer,
+    AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
+    UserId, WalletId, labels::LabelTarget, max_balance_of, policy::format_amount,
+    transfer::Transfer,
 };
 use uuid::Uuid;
 
@@ -17,6 +18,7 @@ use crate::{
     escape::{Markup, markup},
     format::{capitalized, short_id, words},
     frame::PageContext,
+    rotation::active_wallet,
 };
 
 /// The most buttons beside one alert.
@@ -39,6 +41,15 @@ const JOB_PAGES: &[(&str, &str, &str)] = &[
     ("signers", "View signers", "/security#signers"),
     ("transfers", "View withdrawals", "/withdrawals"),
     ("webhooks", "View webhooks", "/developers#webhooks"),
+];
+
+/// The codes of the reasons that more funds in the wallet resolve.
+const LOW_FUNDS: [&str; 5] = [
+    "gas_address_low",
+    "gas_funding_blocked",
+    "omnibus_address_lacks_gas",
+    "refill_source_empty",
+    "wallet_still_low",
 ];
 
 /// A button that leads to the page or dialog where the user acts on an alert.
@@ -154,7 +165,7 @@ fn mentioned_ids(alert: &Alert) -> Vec<Uuid> {
 /// Returns the actions on the object with this ID, most useful first.
 fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
     if let Some(transfer) = state.transfers.get(&TransferId(id)) {
-        return transfer_actions(transfer, id);
+        return transfer_actions(state, alert, transfer, id);
     }
     if state.reconciliation.get(DiscrepancyId(id)).is_some() {
         let url = format!("/reconciliation#discrepancy-{id}");
@@ -185,19 +196,56 @@ fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
     user_actions(state, UserId(id))
 }
 
-fn transfer_actions(transfer: &Transfer, id: Uuid) -> Vec<AlertAction> {
+fn transfer_actions(
+    state: &State,
+    alert: &Alert,
+    transfer: &Transfer,
+    id: Uuid,
+) -> Vec<AlertAction> {
     let page = |fragment| format!("/withdrawals/{id}{fragment}");
     let mut actions = Vec::new();
     if transfer.attempts().is_some() {
         actions.push(action("Speed up…", page("#speed-up"), "speed_up_transfer"));
         actions.push(action("Cancel…", page("#cancel"), "propose_recovery_action"));
     }
+    if let Some(request) = transfer.request()
+        && lacks_funds(alert)
+    {
+        actions.extend(top_up(state, request.intent.wallet, Some(request.intent.asset)));
+    }
     actions.push(action("View", page(""), "read_transfer"));
     actions
 }
 
-fn wallet_actions(_state: &State, _alert: &Alert, wallet: WalletId) -> Vec<AlertAction> {
-    vec![action("View wallet", format!("/wallets/{wallet}"), "read_wallet")]
+fn wallet_actions(state: &State, alert: &Alert, wallet: WalletId) -> Vec<AlertAction> {
+    let mut actions = Vec::new();
+    if lacks_funds(alert) {
+        let asset = alert.unverified.reason.params.get("asset").and_then(Value::as_str);
+        actions.extend(top_up(state, wallet, asset.and_then(|asset| asset.parse().ok())));
+    }
+    actions.push(action("View wallet", format!("/wallets/{wallet}"), "read_wallet"));
+    actions
+}
+
+fn lacks_funds(alert: &Alert) -> bool {
+    LOW_FUNDS.contains(&alert.unverified.reason.code.as_str())
+}
+
+/// Links to the form that moves `asset`, or else the native asset, into `wallet` from the wallet
+/// that has the most of it.
+fn top_up(state: &State, wallet: WalletId, asset: Option<Asset>) -> Option<AlertAction> {
+    let low = active_wallet(state, wallet)?;
+    let asset = asset.unwrap_or(low.network.native_asset());
+    let others = state.wallets.iter().filter(|(id, _)| **id != wallet);
+    let others = others.filter_map(|(id, other)| Some((id, other.active().ok()?)));
+    let others = others.filter(|(_, other)| other.network == low.network);
+    let (source, _) = others.max_by_key(|(_, other)| other.funds.free(asset))?;
+    let rule = max_balance_of(state, wallet, asset).ok().flatten();
+    let missing = rule.and_then(|rule| rule.keep.checked_sub(low.funds.total(asset)));
+    let amount = missing.zip(state.tokens().decimals(asset));
+    let amount = amount.map(|(units, decimals)| format_amount(units, decimals)).unwrap_or_default();
+    let url = format!("/wallets/{source}/move?to={wallet}&asset={asset}&amount={amount}");
+    Some(action("Move funds…", url, "request_transfer"))
 }
 
 fn user_actions(state: &State, user: UserId) -> Vec<AlertAction> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use strongroom_api::{application::views::LimitUsed, failure::ApiError};
 use strongroom_domain::{
-    Amount, Asset, Network, State, TransferId, WalletId,
+    Amount, Asset, Network, TransferId, WalletId,
     freeze::FreezeScope,
     max_balance_of,
     policy::{MaxBalance, format_amount},
@@ -19,6 +19,7 @@ use crate::{
     format::{self, Tone, state_as, thousandths, with_commas},
     frame::PageContext,
     limits::{NEARLY_FULL, quantity},
+    move_funds::open_refill,
     wallets::holdings,
 };
 
@@ -79,7 +80,8 @@ pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
         for (asset, balance) in balances {
             let thresholds = context.state(|state| max_balance_of(state, id, asset).ok().flatten());
             let low = thresholds.filter(|thresholds| balance < thresholds.low);
-            let refill = low.and_then(|low| context.state(|state| open_refill(state, id, &low)));
+            let refill = low
+                .and_then(|low| context.state(|state| open_refill(state, low.colder, id, asset)));
             let limit = fullest_limit(context, &limits, row.text("wallet"), asset);
             lines.push(HotBalance { row, asset, balance, thresholds, limit, refill, is_frozen });
         }
@@ -88,15 +90,6 @@ pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
     let is_partial = lines.len() > MAX_LINES || u32::try_from(rows.len()) == Ok(MAX_WALLETS);
     lines.truncate(MAX_LINES);
     Ok((!lines.is_empty()).then(|| markup(&HotWallets { context, lines, is_partial })))
-}
-
-fn open_refill(state: &State, wallet: WalletId, thresholds: &MaxBalance) -> Option<TransferId> {
-    let mut requests = state.transfers_from(thresholds.colder).map(|(_, request)| request);
-    let refill = requests.find(|request| {
-        request.internal.as_ref().is_some_and(|internal| internal.to == wallet)
-            && request.intent.asset == thresholds.asset
-    });
-    refill.map(|request| request.intent.transfer)
 }
 
 /// Considers the wallet's limits in this asset, in the reference currency and by count.

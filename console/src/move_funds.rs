@@ -293,13 +293,18 @@ fn describe_rebalancing(
     Some(format!("{excess} Below {low}, the server proposes a refill up to {keep}."))
 }
 
-fn open_refill(state: &State, from: WalletId, to: WalletId, asset: Asset) -> Option<TransferId> {
-    let mut requests =
-        state.open_transfers.iter().filter_map(|id| state.transfers.get(id)?.request());
+/// Returns the open transfer that refills `to` from the colder wallet `from`.
+pub(super) fn open_refill(
+    state: &State,
+    from: WalletId,
+    to: WalletId,
+    asset: Asset,
+) -> Option<TransferId> {
+    let mut requests = state.transfers_from(from).map(|(_, request)| request);
     let refill = requests.find(|request| {
         request.internal.as_ref().is_some_and(|internal| internal.to == to)
             && request.proposal.is_some()
-            && (request.intent.wallet, request.intent.asset) == (from, asset)
+            && request.intent.asset == asset
     });
     refill.map(|request| request.intent.transfer)
 }

@@ -20,14 +20,14 @@ fn status(request: impl FnOnce(reqwest::Client) -> reqwest::RequestBuilder) -> u
 }
 
 /// Waits until no alert of this job is open.
-fn await_cleared(strongroom: &Deployment, job: &str) {
+pub(super) fn await_cleared(strongroom: &Deployment, job: &str) {
     let is_cleared =
         |alerts: &Value| alerts.as_array().unwrap().iter().all(|open| open["job"] != job);
     strongroom.desk.security_officer().wait("/alerts", TIMEOUT, is_cleared);
 }
 
 /// Clicks a button or link of the alert that contains `about`.
-fn act_on(browser: &Browser, about: &str, action: &str) {
+pub(super) fn act_on(browser: &Browser, about: &str, action: &str) {
     browser.await_text(ALERTS, about);
     browser.look(&format!(
         "const alert = [...document.querySelectorAll('.alerts > li')].find((item) => item.textContent.includes({about:?}));
@@ -65,6 +65,8 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     browser.accept_invitation(&strongroom, &victim, "jonas");
     browser.accept_invitation(&strongroom, &secret, "olga");
     let token = leak_token(&strongroom, &browser);
+    // Open pages poll the server, and would log errors during its restart.
+    browser.goto("about:blank");
     let guess = json!({ "name": "jonas", "recovery_code": "0123-4567-89AB-CDEF" });
     let url = strongroom.server.page("/api/v1/sign-in/recovery-code");
     (0..7).for_each(|_| assert_eq!(status(|http| http.post(&url).json(&guess)), 401));
@@ -117,7 +119,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     browser.await_shown("a[href='/security']:not([aria-current]):is(.filter a)");
     let events = browser.await_text(EVENTS, "roles: viewer, officer");
     assert!(!events.contains("Failed sign-in"), "{events}");
-    browser.close(&["ERR_CONNECTION_REFUSED"]);
+    browser.close(&[]);
     let entries = strongroom.desk.auditor().get("/log/entries?limit=500").ok();
     assert!(!entries.to_string().contains("127.0.0.1"));
     strongroom.audit_and_stop();

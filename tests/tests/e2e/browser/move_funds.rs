@@ -1,13 +1,18 @@
-//! An operator moves house funds to another wallet, starting from a link that prefills the form.
+//! An operator moves house funds to another wallet, starting from the alert that it is low.
 
 use serde_json::json;
+use strongroom_domain::{key::Protocol, wallet::Tier};
 use strongroom_sandbox::{
     browser::{Browser, Window},
     deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text},
+    journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text},
 };
 
-use super::{NETWORK, keys::check};
+use super::{
+    NETWORK,
+    alerts::{act_on, await_cleared},
+    keys::check,
+};
 
 #[test]
 fn an_operator_moves_house_funds_to_another_wallet() {
@@ -20,6 +25,11 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     strongroom.deposit(&source, deposit);
     let wallet = json!({ "network": NETWORK, "key_id": desk.key(NETWORK), "label": "Operating" });
     let target = text(&api.post("/wallets", &wallet).ok(), "id");
+    let operating = Custody { wallet: target.clone(), ..source.clone() };
+    // The wallet that should refill it is empty.
+    let warm = desk.custody_in(Tier::Warm, desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    let keep = deposit / 10 * 3;
+    desk.keep_up(&source);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
@@ -31,11 +41,14 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     browser.fill("Amount", "50");
     browser.await_text("#response", "The house account has only 5 ");
 
-    // An alert links to the form like this.
-    let asset = NETWORK.native_asset();
-    let link = format!("/wallets/{}/move?to={target}&asset={asset}&amount=1.5", source.wallet);
-    browser.goto(&strongroom.server.page(&link));
+    browser.fill("Amount", "1");
     browser.click_on("Create address");
+    browser.await_text("#response", "Propose the address");
+
+    desk.limit(&operating, &warm, [deposit, keep, keep / 2]);
+    desk.await_alert("refill_source_empty");
+    browser.click_on("Overview");
+    act_on(&browser, "has none to refill it with", "Move funds…");
     browser.click_on("Propose the address");
     browser.await_text("#response", "A policy change is pending.");
     let request =
@@ -59,6 +72,7 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     api.wait(&format!("/accounts/{}", source.account), TIMEOUT, |account| {
         text(account, "available").parse::<u128>().unwrap() >= deposit - max_fee
     });
+    await_cleared(&strongroom, "internal_transfers");
     browser.goto(&strongroom.server.page("/wallets"));
     check(&browser, "wallets");
     browser.close(&[]);

@@ -1,7 +1,11 @@
 //! The upgrade procedure of docs/operate/hardening.md, after two signers were upgraded too early.
 
 use serde_json::{Value, json};
-use std::{fs, io::Write as _, path::Path};
+use std::{
+    fs,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
 use strongroom_domain::{Digest, Network};
 use strongroom_sandbox::journey::TIMEOUT;
 use strongroom_sandbox::{
@@ -9,23 +13,32 @@ use strongroom_sandbox::{
     reasons::has_code,
 };
 
-fn sha256(file: &Path) -> String {
+pub(crate) fn sha256(file: &Path) -> String {
     Digest::sha256(&fs::read(file).unwrap()).to_string()
 }
 
-fn admit(strongroom: &Deployment, builds: &Value) {
+pub(crate) fn admit(strongroom: &Deployment, builds: &Value) {
     strongroom.desk.change_users(&json!({"change_builds": {"builds": builds}}));
 }
 
-fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
+pub(crate) fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
     let signer = &mut strongroom.signers[index];
     signer.stop();
     signer.program = Some(program.to_owned());
     signer.start();
 }
 
+/// Returns the signer's executable, and a copy of it with another hash.
+pub(crate) fn two_builds(strongroom: &Deployment) -> (PathBuf, PathBuf) {
+    let original = PathBuf::from(strongroom.desk.binaries.signer().get_program());
+    let copy = strongroom.root.join("strongroom-signer");
+    fs::copy(&original, &copy).unwrap();
+    fs::File::options().append(true).open(&copy).unwrap().write_all(&[0]).unwrap();
+    (original, copy)
+}
+
 /// Waits until exactly this many signers have an alert about their build.
-fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
+pub(crate) fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
     strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
         let is_about_build = |alert: &&Value| {
             alert["job"] == "signers" && has_code(alert, "signer_build_not_admitted")
@@ -38,11 +51,8 @@ fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
 fn a_signer_with_another_build_works_once_it_is_admitted() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);
-    let old_file = strongroom.desk.binaries.signer().get_program().to_owned();
-    let new_file = strongroom.root.join("strongroom-signer");
-    fs::copy(&old_file, &new_file).unwrap();
-    fs::File::options().append(true).open(&new_file).unwrap().write_all(&[0]).unwrap();
-    let old = sha256(Path::new(&old_file));
+    let (old_file, new_file) = two_builds(&strongroom);
+    let old = sha256(&old_file);
     let new = sha256(&new_file);
     let ids: Vec<_> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
     admit(&strongroom, &json!({&old: "release 1"}));

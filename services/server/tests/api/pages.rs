@@ -319,6 +319,8 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
         "[sign_in]\norigin = \"http://localhost:3008\"\n[controls]\ndirectory = {controls:?}\n"
     );
     let server = home.serve_with(&config).await;
+    let endpoint = json!({ "url": "https://example.com/hooks", "events": ["approval.updated"] });
+    let endpoint = server.post(&tokens[1], "/webhook-endpoints", "hooks", &endpoint).await;
     let mut session = Browser::new(&server);
     let reply = session.by_invitation(&invitation).await;
     session.enter(reply);
@@ -336,6 +338,7 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     for path in paths(&transfer) {
         timer.measure(&path).await;
     }
+    timer.measure(&format!("/developers/webhooks/{}", endpoint.text("id"))).await;
     timer.measure_other_routes().await;
     println!("{}", timer.into_table());
     server.stop().await;

@@ -54,7 +54,7 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     browser.await_text("main", "0.5123");
 
     browser.goto(&strongroom.server.page("/approvals"));
-    browser.await_text("h1", "1 request waits for you.");
+    browser.await_text(".head", "1 request waits for you.");
     browser.await_text("main", "Frozen");
     browser.assert_fits();
     browser.goto(&strongroom.server.page(&link));

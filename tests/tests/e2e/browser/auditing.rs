@@ -48,9 +48,9 @@ fn freeze_by_name(strongroom: &Deployment) {
     println!("clicks: freeze-a-client {}", browser.take_clicks());
 
     browser.click_on("Close");
-    browser.click_on("Security");
-    browser.await_text("h1", &format!("Withdrawals are stopped for {CLIENT}."));
-    browser.await_text("main", &format!("{CLIENT}: frozen by you"));
+    browser.click_on("Administration");
+    browser.await_text(".head", &format!("Withdrawals are stopped for {CLIENT}."));
+    browser.await_text("section[aria-labelledby='frozen']", "by you");
     browser.assert_fits();
     browser.assert_accessible();
     browser.close(&[]);
@@ -62,15 +62,17 @@ fn audit(strongroom: &Deployment, position: u64) {
     let secret = strongroom.desk.invite(&strongroom.desk.institution.auditor.id);
     browser.accept_invitation(strongroom, &secret, "eve");
     browser.take_clicks();
-    browser.click_on("Log");
-    browser.await_text("h1", "The log has");
+    browser.click_on("Security");
+    browser.click_on("Audit log");
+    browser.await_text(".head", "The log has");
     browser.click_on("Freeze set");
     browser.await_path(&format!("/receipts/{position}"));
     browser.click_on("Verify");
     browser.await_text("main", &format!("Entry {position} is in the log, and was not altered."));
 
     browser.click_on("Reports");
-    browser.await_text("h1", "Reports");
+    browser.click_on("Exports");
+    browser.await_text("h1", "Exports");
     browser.look(SHOW_DOWNLOADS);
     browser.click_on("Export Freezes");
     browser.await_text("#download", REASON);

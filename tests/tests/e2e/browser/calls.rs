@@ -56,7 +56,7 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     browser.assert_fits();
     browser.assert_accessible();
     browser.click_on("Request the call");
-    browser.await_text("h1", "The request to call mint of");
+    browser.await_text(".head", "The request to call mint of");
     let transfer = browser.url().rsplit('/').next().unwrap().to_owned();
     browser.close(&[]);
     transfer
@@ -149,7 +149,7 @@ fn an_allowance_is_shown_with_its_call() {
     let secret = desk.invite(&desk.institution.initiator.id);
     browser.accept_invitation(&strongroom, &secret, "ian");
     browser.goto(&strongroom.server.page(&format!("/withdrawals/{grant}")));
-    browser.await_text("h1", "grant an allowance");
+    browser.await_text(".head", "grant an allowance");
     browser.click_on("Call …");
     browser.await_text("main", "1.5 COIN");
     browser.await_text("main", "Not revoked yet");

@@ -29,7 +29,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         ("/withdrawals?state=blocked", "No withdrawals are in progress."),
     ] {
         browser.goto(&strongroom.server.page(path));
-        browser.await_text("h1", heading);
+        browser.await_text(".head", heading);
         browser.assert_fits();
     }
 
@@ -49,7 +49,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     let request = || {
         browser.tab_to("#request button");
         browser.press(Key::Enter);
-        browser.await_text("h1", "awaiting approval");
+        browser.await_text(".head", "awaiting approval");
         browser.assert_fits();
         browser.url()
     };
@@ -58,9 +58,14 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.goto(&strongroom.server.page(&form));
     assert_eq!(request(), requested);
     browser.goto(&strongroom.server.page("/withdrawals"));
-    browser.await_text("h1", "1 withdrawal is in progress.");
+    browser.await_text(".head", "1 withdrawal is in progress.");
 
-    // The page reports that the log has new entries, but doesn't refresh by itself.
+    // The list updates itself.
+    strongroom.desk.label_client(&payment.custody, "Borealis Trust");
+    browser.await_text("main table", "Borealis Trust");
+
+    // A withdrawal's page only reports that the log has new entries, because it has buttons.
+    browser.goto(&requested);
     let shown = browser.look("return document.querySelector('.foot [data-entry]').dataset.entry");
     let shown: u64 = shown.as_str().unwrap().parse().unwrap();
     let desk = &strongroom.desk;
@@ -70,12 +75,11 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.look("document.dispatchEvent(new Event('visibilitychange'))");
     browser.await_text("footer.foot", "new log entr");
 
-    browser.goto(&requested);
     browser.tab_to("form[data-path$='/cancel'] button");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "Canceled.");
     browser.goto(&strongroom.server.page("/withdrawals"));
-    browser.await_text("h1", "No withdrawals are in progress.");
+    browser.await_text(".head", "No withdrawals are in progress.");
     browser.close(&[]);
     strongroom.audit_and_stop();
 }

@@ -56,6 +56,7 @@ fn draft_a_limit_and_an_address(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Save to draft");
     browser.await_text("#changes", "client-daily Tightens");
 
+    browser.click_on("Edit another rule");
     browser.click_on("Address book");
     browser.await_text("main", "You have a draft.");
     browser.click_on("Add address");

@@ -28,7 +28,7 @@ const QUIET: [(&str, &str); 4] = [
 
 fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {
     browser.goto(&strongroom.server.page(path));
-    browser.await_text("h1", title);
+    browser.await_text(".head", title);
     browser.assert_fits();
 }
 
@@ -137,7 +137,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         browser.await_text("main table", what);
         browser.tab_to(&format!("a[href='/withdrawals/{transfer}']"));
         browser.press(Key::Enter);
-        browser.await_text("h1", what);
+        browser.await_text(".head", what);
         browser.assert_fits();
     };
     waits_for(": 0 of 2");

@@ -8,7 +8,8 @@ use strongroom_sandbox::{
     journey::{CONFIRMED_DEPTH, text},
 };
 
-use super::NETWORK;
+use super::{NETWORK, alerts::act_on};
+use crate::builds::{admit, sha256, two_builds, update, wait_for_alerts};
 
 #[test]
 fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
@@ -70,15 +71,20 @@ fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
 
     browser.goto(&strongroom.server.page("/no-such-page"));
     browser.await_text("h1", "Page not found");
+    let (released, tampered) = two_builds(&strongroom);
+    admit(&strongroom, &json!({ sha256(&released): "release 1" }));
+    update(&mut strongroom, 1, &tampered);
+    wait_for_alerts(&strongroom, 1);
     browser.click_on("Security");
-    browser.click_on("Quarantine signer…");
-    browser.choose("Signer", "signer-2");
+    act_on(&browser, "signer-2", "Quarantine…");
     browser.fill("Why you distrust it", "Its host was breached");
     browser.assert_accessible();
     browser.click_on("Quarantine this signer");
     browser.await_text("main", "Quarantined");
-    let signers = desk.initiator().get("/signers?q=signer-2").ok();
+    let signers = strongroom.desk.initiator().get("/signers?q=signer-2").ok();
     assert_eq!(signers["data"][0]["quarantined_reason"], "Its host was breached");
+    update(&mut strongroom, 1, &released);
+    wait_for_alerts(&strongroom, 0);
     browser.close(&["404"]);
     strongroom.audit_and_stop();
 }

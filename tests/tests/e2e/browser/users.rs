@@ -66,13 +66,13 @@ fn an_officer_suspends_an_approver_and_proposes_to_reinstate_them() {
     officer.click_on("Suspend at once");
     officer.fill("Reason", "a stolen laptop");
     officer.await_shown("form[data-path$='/suspend'] button").click();
-    officer.await_text("h1", "1 user is suspended.");
+    officer.await_text(".head", "1 user is suspended.");
     officer.assert_accessible();
     officer.click_on("Propose to reinstate");
     let path = officer.await_shown("main dd a[href^='/approvals/']").attribute("href").unwrap();
     strongroom.desk.approve(path.rsplit('/').next().unwrap());
     officer.goto(&strongroom.server.page("/suspensions"));
-    officer.await_text("h1", "No user is suspended.");
+    officer.await_text(".head", "No user is suspended.");
     officer.close(&[]);
     strongroom.audit_and_stop();
 }

@@ -20,7 +20,7 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
 
-    browser.click_on("Withdrawals");
+    browser.click_on("Transactions");
     browser.click_on("New withdrawal");
     browser.fill("Client", "kalmar");
     browser.choose("To", &payment.destination);
@@ -28,15 +28,15 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     browser.await_text("main", "must approve this");
     browser.assert_accessible();
     browser.click_on("Request 0.012345678901234567 ETH");
-    browser.await_text("h1", "is awaiting approval");
+    browser.await_text(".head", "is awaiting approval");
     println!("clicks: request-a-withdrawal {}", browser.take_clicks());
 
-    browser.click_on("Withdrawals");
+    browser.click_on("Transactions");
     browser.fill("Client, external ID", "shipp");
     browser.click_on("Show");
     browser.await_text("main", "Reset");
     browser.click_on("Kalmar Shipping");
-    browser.await_text("h1", "0.012345678901234567 ETH");
+    browser.await_text(".head", "0.012345678901234567 ETH");
     // The test can't read the clipboard, because pages forbid that.
     browser.look("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
     browser.click_on("Copy");
@@ -51,7 +51,7 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     browser.click_on("Repeat");
     browser.fill("Amount", "0.02");
     browser.click_on("Request 0.02 ETH");
-    browser.await_text("h1", "is awaiting approval");
+    browser.await_text(".head", "is awaiting approval");
 
     // An invalid amount removes the button.
     browser.click_on("New withdrawal");
@@ -66,15 +66,16 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     let client = desk.client_id(&payment.custody);
     let freeze = json!({"scope": {"client": client}, "reason": "the client reported a theft"});
     desk.security_officer().post("/freezes", &freeze).ok();
-    browser.click_on("Withdrawals");
+    browser.click_on("Transactions");
     browser.await_text("main table", "The client is frozen.");
     browser.click_on("Kalmar Shipping");
     browser.await_text("main", "until a quorum lifts the freeze");
 
+    browser.click_on("Transactions");
     browser.click_on("Deposits");
     browser.await_path("/deposits");
     browser.click_on("Kalmar Shipping");
-    browser.await_text("h1", "for Kalmar Shipping is credited.");
+    browser.await_text(".head", "for Kalmar Shipping is credited.");
     browser.await_text("main", "Credited to the client");
     browser.close(&[]);
     strongroom.audit_and_stop();

@@ -33,6 +33,8 @@ const SCREENSHOTS: &[(&str, &str, Window)] = &[
     ("overview-dark", "/", DARK),
     ("withdrawals", "/withdrawals", LIGHT),
     ("security-light", "/security", LIGHT),
+    ("policy", "/policy", LIGHT),
+    ("report", "/reports?period=quarter_to_date", LIGHT),
     ("compliance-light", "/compliance", LIGHT),
     ("approval-phone", "/approvals/{proposal}", PHONE),
 ];

@@ -18,7 +18,7 @@ use crate::{
     Timestamp, TransferId, UserId, approval_message,
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
-    policy::{ArrivedDeposit, Label, Quorums, TimeSpan},
+    policy::{ArrivedDeposit, Quorums, TimeSpan},
     proposal::ProposedScreening,
     reasons,
     screening::{
@@ -267,16 +267,19 @@ fn transfer_status(
     })
 }
 
-/// Returns a sanctions list that the policy requires and that contains `address`, if any.
-fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label>, Refusal> {
+/// Whether `address` is on a sanctions list that the policy requires.
+fn is_listed(state: &State, address: &Address) -> Result<bool, Refusal> {
     let rules = state.policy()?.compliance.as_ref();
-    Ok(rules.and_then(|rules| state.lists.naming(address, &rules.lists)))
+    Ok(rules.is_some_and(|rules| state.lists.naming(address, &rules.lists).is_some()))
 }
 
-/// Refuses an address that is on a required sanctions list. No approval can override this.
+/// Refuses an address that is on a required sanctions list. No approval can override this. The
+/// reason enters the log and reaches the initiator, so it doesn't name the list.
 pub(crate) fn check_not_sanctioned(state: &State, address: &Address) -> Result<(), Refusal> {
-    let Some(list) = list_with(state, address)? else { return Ok(()) };
-    ErrorCode::DestinationListed.refuse(reasons::address_sanctioned(address, list))
+    if !is_listed(state, address)? {
+        return Ok(());
+    }
+    ErrorCode::DestinationListed.refuse(reasons::address_sanctioned(address))
 }
 
 /// Whether every sanctions list that the policy requires is fresh enough at `now`.
@@ -387,7 +390,7 @@ pub fn checks_of(
 fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Refusal> {
     let Some(source_addresses) = &seen.source_addresses else { return Ok(None) };
     for sender in source_addresses {
-        if list_with(state, sender)?.is_some() {
+        if is_listed(state, sender)? {
             return Ok(Some(true));
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     Address, DepositId, Reason, Timestamp, TransferId,
-    policy::{Label, TimeSpan},
+    policy::TimeSpan,
     screening::ScreeningCheck,
 };
 
@@ -37,8 +37,8 @@ crate::define_reasons! {
         next "Request a new proof from the client";
     screening_check_failed(check: &ScreeningCheck) =
         "compliance screening failed the check {check}";
-    address_sanctioned(address: &Address, list: &Label) =
-        "{address} is on the sanctions list {list}";
+    address_sanctioned(address: &Address) =
+        "{address} is on a sanctions list";
     deposit_held_before_reorg() =
         "the deposit was held before a reorg reverted it",
         next "Propose to hold it again";

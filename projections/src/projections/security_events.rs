@@ -3,14 +3,13 @@
 use crate::{ApplyError, Column, FREEZES, LoggedEvent, Lookup, PROPOSALS, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Event, Stream,
+    ErrorCode, Event, Stream,
     freeze::{FreezeEvent, Set},
     governance::{GovernanceEvent, SignerChange, UserChange},
     key::KeyEvent,
     reconciliation::ReconciliationEvent,
     screening::{
-        Party, ScreeningAuthor, ScreeningCheck, ScreeningEvent, ScreeningResult, ScreeningSubject,
-        ScreeningVerdict,
+        ScreeningAuthor, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
     signer::SignerEvent,
     transfer::TransferEvent,
@@ -198,10 +197,13 @@ fn signer(event: &SignerEvent) -> Option<Classified> {
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a transfer's progress")]
 fn transfer(event: &TransferEvent) -> Option<Classified> {
-    let blocked = |reason| ("withdrawal_blocked", "policy", "info", json!({ "reason": reason }));
+    let blocked = |code, reason| match code {
+        ErrorCode::DestinationListed => ("sanctions_match", "sanctions", "high", json!({})),
+        _ => ("withdrawal_blocked", "policy", "info", json!({ "reason": reason })),
+    };
     Some(match event {
-        TransferEvent::Blocked(event) => blocked(&event.reason),
-        TransferEvent::Refused(event) => blocked(&event.reason),
+        TransferEvent::Blocked(event) => blocked(event.code, &event.reason),
+        TransferEvent::Refused(event) => blocked(event.code, &event.reason),
         TransferEvent::AttemptRefused(refused) => {
             let actor = format!("signer:{}", refused.signer);
             ("signer_refused", "keys", "high", json!({ "reason": refused.reason, "actor": actor }))
@@ -219,16 +221,9 @@ fn screening(result: &ScreeningResult) -> Option<Classified> {
         ScreeningAuthor::Server { .. } => None,
         ScreeningAuthor::Officers { proposal } => Some(proposal),
     };
-    let is_sanctions = result.check == ScreeningCheck::Lists;
     let (kind, severity) = match result.verdict {
-        ScreeningVerdict::Refuse | ScreeningVerdict::Waiting(Party::Human)
-            if is_sanctions && proposal.is_none() =>
-        {
-            ("sanctions_match", "high")
-        }
-        ScreeningVerdict::Clear if is_sanctions && proposal.is_some() => {
-            ("sanctions_match_released", "high")
-        }
+        // This may have been a sanctions match or a random sample, which the log doesn't reveal.
+        ScreeningVerdict::Clear if proposal.is_some() => ("hold_released", "high"),
         ScreeningVerdict::Refuse => ("screening_refused", "medium"),
         ScreeningVerdict::Clear | ScreeningVerdict::Waiting(_) => return None,
     };

@@ -267,6 +267,8 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
         .initiator()
         .post("/transactions", &desk.request(&alices_bank.custody.withdrawal(&listed, amount)));
     assert_eq!(refused.refused(), "destination_listed");
+    let monitor = desk.auditor().get("/security-events?kind=sanctions_match").ok();
+    assert_eq!(monitor["data"][0]["severity"], "high", "{monitor}");
     let (refused, _) =
         desk.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
     desk.wait_for(&refused, &["blocked"]);

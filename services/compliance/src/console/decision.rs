@@ -21,7 +21,7 @@ use strongroom_domain::{
     can_vote,
     clients::ClientStatus,
     deposit::HeldOutcome,
-    proposal::{Subject, Votes},
+    proposal::Votes,
     proposal_context,
     reason::ReasonRenderer,
 };
@@ -30,7 +30,7 @@ use uuid::Uuid;
 use super::{
     Officer, START,
     background::usual_payments,
-    evidence::{OfficerReason, PaymentFindings, read_findings},
+    evidence::{ChosenDecision, OfficerReason, PaymentFindings, read_findings, reason_for},
     passkey::passkeys,
     proposals::{find_payment, open_decisions},
     reviews::{WaitingPayment, check_name},
@@ -72,9 +72,7 @@ impl DecisionPage {
     /// Returns the reason to which the approval message commits. Other stored reasons must not be
     /// presented as the proposal's.
     fn signed_reason(&self) -> Option<&OfficerReason> {
-        let record = self.proposed.as_ref()?.record;
-        let mut reasons = self.findings.reasons.iter();
-        reasons.find(|(commitment, ..)| *commitment == record).map(|(.., reason)| reason)
+        self.proposed.as_ref()?.reason(&self.findings)
     }
 
     /// Returns a deposit's txid. A balance deposit has none: its locator is `block#address#asset`.
@@ -143,6 +141,7 @@ impl Outcome {
 pub(super) struct ProposedDecision {
     pub(super) id: ProposalId,
     pub(super) outcome: Outcome,
+    decision: ChosenDecision,
     /// The commitment of the proposer's reason.
     pub(super) record: Digest,
     /// The name of the check that a release clears.
@@ -166,6 +165,11 @@ pub(super) struct ProposedDecision {
 }
 
 impl ProposedDecision {
+    /// Returns the reason that an officer gave for exactly this decision.
+    pub(super) fn reason<'a>(&self, findings: &'a PaymentFindings) -> Option<&'a OfficerReason> {
+        reason_for(&findings.reasons, &self.decision, self.record)
+    }
+
     /// Builds the approval message from this server's own verified copy of the log.
     fn new(
         state: &State,
@@ -174,20 +178,16 @@ impl ProposedDecision {
         (id, votes): (ProposalId, &Votes),
     ) -> Option<Self> {
         let opened = &votes.opened;
-        let (outcome, record, check, pays) = if let Subject::HoldDeposit(hold) = &opened.subject {
-            let outcome = match hold.ending {
-                HeldOutcome::Returned => Outcome::Return,
-                HeldOutcome::Seized => Outcome::Seize,
-            };
-            (outcome, hold.record, None, Some(hold.to.clone()))
-        } else {
-            let Subject::Screening(screening) = &opened.subject else { return None };
-            let outcome = if payment.is_deposit() {
-                Outcome::ReleaseDeposit
-            } else {
-                Outcome::ReleaseWithdrawal
-            };
-            (outcome, screening.record, Some(check_name(&screening.check)), None)
+        let (decision, record) = ChosenDecision::from_subject(&opened.subject)?;
+        let outcome = match &decision {
+            ChosenDecision::Hold(HeldOutcome::Returned, _) => Outcome::Return,
+            ChosenDecision::Hold(HeldOutcome::Seized, _) => Outcome::Seize,
+            ChosenDecision::Clear(_) if payment.is_deposit() => Outcome::ReleaseDeposit,
+            ChosenDecision::Clear(_) => Outcome::ReleaseWithdrawal,
+        };
+        let (check, pays) = match &decision {
+            ChosenDecision::Clear(check) => (Some(check_name(check)), None),
+            ChosenDecision::Hold(_, to) => (None, Some(to.clone())),
         };
         let refusal = can_vote(state, id, officer.user, officer.now).err();
         let text = if refusal.is_some() {
@@ -211,6 +211,7 @@ impl ProposedDecision {
         Some(Self {
             id,
             outcome,
+            decision,
             record,
             check,
             pays,
@@ -267,7 +268,7 @@ pub(super) async fn page(
         return Ok(page.into_response());
     };
     let id = topic_of(&payment.about);
-    let proposed = proposed_decision(&officer, &payment, path.proposal.as_deref());
+    let mut proposed = proposed_decision(&officer, &payment, path.proposal.as_deref());
     // The browser signs only if the page's URL ends with the proposal that the approval message
     // names.
     if let Some(proposed) = &proposed
@@ -285,6 +286,14 @@ pub(super) async fn page(
         officer.users(),
     );
     let findings = findings?;
+    if let Some(proposed) = &mut proposed
+        && proposed.initiator.is_none()
+        && proposed.reason(&findings).is_none()
+    {
+        let forged = "No compliance officer proposed this decision, although the custody server says \
+                      that it came from here. Reject it, and tell a security officer.";
+        proposed.hindrance = Some(forged.to_owned());
+    }
     let tokens = site.custody.read(State::tokens);
     let keys = passkeys(&officer);
     let page = DecisionPage {

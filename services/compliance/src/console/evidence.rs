@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strongroom_console::escape::Markup;
 use strongroom_domain::{
-    Digest, ProposalId, Timestamp, UserId, screening::ScreeningCheck, subjects::Purpose,
+    Address, Digest, ProposalId, Timestamp, UserId, deposit::HeldOutcome, proposal::Subject,
+    screening::ScreeningCheck, subjects::Purpose,
 };
 
 use super::{
@@ -51,9 +52,46 @@ pub(super) struct OfficerReason {
     pub(super) author: UserId,
     /// The commitments of the checks' findings at that time.
     pub(super) evidence: Vec<Digest>,
+    /// What the author proposed. The custody server opens the proposal, and could attach the
+    /// record's commitment to another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) proposes: Option<ChosenDecision>,
     /// The proposal that the author rejected for this reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) rejects: Option<ProposalId>,
+}
+
+/// The content of a proposal that decides on a payment.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum ChosenDecision {
+    /// Clears this check.
+    Clear(ScreeningCheck),
+    /// Sets a deposit aside, payable only to this address.
+    Hold(HeldOutcome, Address),
+}
+
+impl ChosenDecision {
+    /// Returns what a proposal decides, and the commitment of its reason.
+    pub(super) fn from_subject(subject: &Subject) -> Option<(Self, Digest)> {
+        if let Subject::HoldDeposit(hold) = subject {
+            return Some((Self::Hold(hold.ending, hold.to.clone()), hold.record));
+        }
+        let Subject::Screening(screening) = subject else { return None };
+        Some((Self::Clear(screening.check.clone()), screening.record))
+    }
+}
+
+/// Returns the reason with the commitment `record`, if its author chose `decision`, and no officer
+/// has rejected a proposal since. `reasons` are oldest first.
+pub(super) fn reason_for<'a>(
+    reasons: &'a [Dated<OfficerReason>],
+    decision: &ChosenDecision,
+    record: Digest,
+) -> Option<&'a OfficerReason> {
+    let mut standing = reasons.iter().rev().take_while(|(.., reason)| reason.rejects.is_none());
+    let (.., reason) = standing.find(|(commitment, ..)| *commitment == record)?;
+    (reason.proposes.as_ref() == Some(decision)).then_some(reason)
 }
 
 /// Extracts the matches from a finding of the `names` service.
@@ -113,4 +151,32 @@ pub(super) fn read_findings(
         )?,
         cases: Cases { store: &site.store, user: reader, now }.about(*client)?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_reason_vouches_only_for_its_own_decision() {
+        let returned = |to: &str| ChosenDecision::Hold(HeldOutcome::Returned, to.parse().unwrap());
+        let stored = |record, proposes, rejects| {
+            let (reason, author, evidence) = (String::new(), UserId(Uuid::nil()), Vec::new());
+            (
+                record,
+                Timestamp::EPOCH,
+                OfficerReason { reason, author, evidence, proposes, rejects },
+            )
+        };
+        let record = Digest::sha256(b"reason");
+        let mut reasons = vec![stored(record, Some(returned("sender")), None)];
+        assert!(reason_for(&reasons, &returned("sender"), record).is_some());
+        for other in [returned("attacker"), ChosenDecision::Clear(ScreeningCheck::Lists)] {
+            assert!(reason_for(&reasons, &other, record).is_none(), "{other:?}");
+        }
+        reasons.push(stored(Digest::ZERO, None, Some(ProposalId(Uuid::nil()))));
+        assert!(reason_for(&reasons, &returned("sender"), record).is_none());
+    }
 }

@@ -16,6 +16,7 @@ use strongroom_domain::{
     Bytes, Digest, ProposalId, State, UserId,
     approval_key::VoteEvidence,
     approval_message::Vote,
+    deposit::HeldOutcome,
     proposal::{Subject, Votes},
     screening::{ScreeningCheck, ScreeningSubject},
     subjects::Purpose,
@@ -25,7 +26,7 @@ use uuid::Uuid;
 use super::{
     Officer, START, Site,
     background::list_naming,
-    evidence::OfficerReason,
+    evidence::{ChosenDecision, OfficerReason},
     reviews::{WaitingPayment, open_payment, waiting_payment},
     users::compliance_officers,
 };
@@ -60,11 +61,11 @@ pub(super) fn open_decisions<'a>(
     })
 }
 
-/// Returns the IDs of the open proposals about one payment, each with its eligible approvers.
-fn decisions_about(site: &Site, about: &ScreeningSubject) -> Vec<(ProposalId, BTreeSet<UserId>)> {
+/// Returns the IDs of the open proposals about one payment.
+fn decisions_about(site: &Site, about: &ScreeningSubject) -> Vec<ProposalId> {
     site.custody.read(|state| {
         let own = open_decisions(state, site).filter(|(_, subject, _)| subject == about);
-        own.map(|(id, _, votes)| (id, votes.opened.quorums.users())).collect()
+        own.map(|(id, ..)| id).collect()
     })
 }
 
@@ -105,22 +106,17 @@ enum ChosenOutcome {
 }
 
 impl DecisionForm {
-    /// Returns the proposal's subject, or `None` if the payment should keep waiting.
-    fn subject(
+    /// Returns the decision to propose, or `None` if the payment should keep waiting.
+    fn decision(
         &self,
         site: &Site,
         payment: &WaitingPayment,
-        record: Digest,
-    ) -> Result<Option<Value>, ApiError> {
-        let about = &payment.about;
+    ) -> Result<Option<ChosenDecision>, ApiError> {
         let (ending, to) = match self.what {
             ChosenOutcome::Wait => return Ok(None),
-            ChosenOutcome::Clear => {
-                let screening = json!({ "about": about, "check": self.check, "record": record });
-                return Ok(Some(json!({ "screening": screening })));
-            }
-            ChosenOutcome::Returned => ("returned", self.return_to.trim()),
-            ChosenOutcome::Seized => ("seized", self.authority_address.trim()),
+            ChosenOutcome::Clear => return Ok(Some(ChosenDecision::Clear(self.check.clone()))),
+            ChosenOutcome::Returned => (HeldOutcome::Returned, self.return_to.trim()),
+            ChosenOutcome::Seized => (HeldOutcome::Seized, self.authority_address.trim()),
         };
         // The custody server validates the address too, but it must never receive a name that was
         // typed into this field.
@@ -132,9 +128,19 @@ impl DecisionForm {
             );
             return Err(ApiError::Malformed(reason));
         }
-        let hold_deposit =
-            json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
-        Ok(Some(json!({ "hold_deposit": hold_deposit })))
+        Ok(Some(ChosenDecision::Hold(ending, to)))
+    }
+}
+
+/// Returns the subject of the proposal for a decision whose reason has the commitment `record`.
+fn subject(decision: &ChosenDecision, about: &ScreeningSubject, record: Digest) -> Value {
+    match decision {
+        ChosenDecision::Clear(check) => {
+            json!({ "screening": { "about": about, "check": check, "record": record } })
+        }
+        ChosenDecision::Hold(ending, to) => json!({ "hold_deposit": {
+            "deposit": topic_of(about), "ending": ending, "to": to, "record": record,
+        }}),
     }
 }
 
@@ -143,14 +149,20 @@ async fn store_reason(
     officer: &Officer,
     payment: &WaitingPayment,
     reason: &str,
+    proposes: Option<ChosenDecision>,
     rejects: Option<ProposalId>,
 ) -> Result<Digest, ApiError> {
     if reason.trim().is_empty() {
         return Err(ApiError::Malformed("write a reason".to_owned()));
     }
     let evidence = payment.checks.iter().filter_map(|(_, record)| *record).collect();
-    let reason =
-        OfficerReason { reason: reason.to_owned(), author: officer.user, evidence, rejects };
+    let reason = OfficerReason {
+        reason: reason.to_owned(),
+        author: officer.user,
+        evidence,
+        proposes,
+        rejects,
+    };
     let now = officer.now;
     let client = payment.details.client;
     let topic = topic_of(&payment.about);
@@ -172,18 +184,22 @@ pub(super) async fn decide(
     if !is_open || !decisions_about(&officer.site, &payment.about).is_empty() {
         return Err(outdated_page().into());
     }
-    // Reject an invalid address before storing the reason.
-    form.subject(&officer.site, &payment, Digest::ZERO)?;
-    let record = store_reason(&officer, &payment, &form.reason, None).await?;
+    let decision = form.decision(&officer.site, &payment)?;
+    let record = store_reason(&officer, &payment, &form.reason, decision.clone(), None).await?;
     let page = format!("{START}/{}", topic_of(&payment.about));
-    let Some(subject) = form.subject(&officer.site, &payment, record)? else {
-        return Ok(Json(json!({ "to": page })));
-    };
-    let _response = officer.submit("/api/v1/approvals", &json!({ "subject": subject })).await?;
-    let (proposal, approvers) = decisions_about(&officer.site, &payment.about)
-        .into_iter()
-        .next()
-        .ok_or_else(outdated_page)?;
+    let Some(decision) = decision else { return Ok(Json(json!({ "to": page }))) };
+    let request = json!({ "subject": subject(&decision, &payment.about, record) });
+    let _response = officer.submit("/api/v1/approvals", &request).await?;
+    // The custody server may have opened another proposal than the requested one.
+    let requested = Some((decision, record));
+    let opened = officer.site.custody.read(|state| {
+        let (id, _, votes) = open_decisions(state, &officer.site).find(|(_, about, votes)| {
+            *about == payment.about
+                && ChosenDecision::from_subject(&votes.opened.subject) == requested
+        })?;
+        Some((id, votes.opened.quorums.users()))
+    });
+    let (proposal, approvers) = opened.ok_or_else(outdated_page)?;
     // After a crash here, the officer assigns the approvers on the case's page.
     share_cases(&officer, form.share_cases, &approvers).await?;
     Ok(Json(json!({ "to": format!("{page}/{proposal}#approve") })))
@@ -242,11 +258,11 @@ pub(super) async fn reject(
 ) -> Result<Json<Value>, Problem> {
     let proposal = ProposalId(proposal);
     let payment = find_payment(&officer, &id).ok_or_else(outdated_page)?;
-    if !decisions_about(&officer.site, &payment.about).iter().any(|(open, _)| *open == proposal) {
+    if !decisions_about(&officer.site, &payment.about).contains(&proposal) {
         return Err(outdated_page().into());
     }
     // The log attributes the cancellation to this server, so only this record names the officer.
-    store_reason(&officer, &payment, &reason, Some(proposal)).await?;
+    store_reason(&officer, &payment, &reason, None, Some(proposal)).await?;
     let path = format!("/api/v1/approvals/{proposal}/cancel");
     let _response = officer.submit(&path, &json!({})).await?;
     Ok(Json(json!({ "to": format!("{START}/{}", topic_of(&payment.about)) })))

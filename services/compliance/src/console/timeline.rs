@@ -83,7 +83,9 @@ pub(super) fn steps(
     let skipped = findings.reasons.len().saturating_sub(MAX_REASONS);
     for (commitment, at, reason) in findings.reasons.iter().skip(skipped) {
         let author = users.name(reason.author);
-        let step = if proposed.is_some_and(|proposed| proposed.record == *commitment) {
+        let step = if proposed.is_some_and(|proposed| {
+            proposed.record == *commitment && proposed.reason(findings).is_some()
+        }) {
             Step::new(Tone::Paid, "Decision proposed", author)
         } else if reason.rejects.is_some() {
             Step::new(Tone::Stopped, format!("Rejected by {author}"), &reason.reason)

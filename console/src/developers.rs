@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{
     access::CredentialUse,
-    application::{ApiTokenView, CONSOLE_TOKEN_ROLES, WebhookDelivery, WebhookEndpoint},
+    application::{ApiTokenView, WebhookDelivery, WebhookEndpoint, console_token_roles},
     failure::ApiError,
     rest::Problem,
     webhooks::{Delivery, api_event_types},
@@ -80,14 +80,14 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         governance.flat_map(|governance| governance.service_accounts.values()).cloned().collect()
     });
     service_accounts.sort_by_cached_key(|account| context.name(&account.id.to_string()));
-    let is_offered =
-        |role: &Role| context.may("create_own_api_token") && context.caller.roles.contains(role);
+    let mut token_roles = Vec::from_iter(console_token_roles(&context.caller));
+    token_roles.retain(|_| context.may("create_own_api_token"));
     let endpoints = context.may("read_webhook_endpoints");
     let page = DevelopersPage {
         context: &context,
         service_accounts,
         tokens: context.application.api_tokens(&context.caller).await?,
-        token_roles: CONSOLE_TOKEN_ROLES.into_iter().filter(is_offered).collect(),
+        token_roles,
         clients: datalist("clients", &context.named(&CLIENTS).await.unwrap_or_default()),
         endpoints: endpoints
             .then(|| context.application.webhook_endpoints(&context.caller))

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The roles that a token from the console can have.
-pub const CONSOLE_TOKEN_ROLES: [Role; 3] = [Role::Viewer, Role::Initiator, Role::Auditor];
+const CONSOLE_TOKEN_ROLES: [Role; 3] = [Role::Viewer, Role::Initiator, Role::Auditor];
 /// The longest lifetime of a token from the console, in days.
 const MAX_DAYS: u64 = 365;
 /// The most tokens that a user can create in a year, which bounds the server's state.
@@ -147,15 +147,17 @@ impl From<ApiTokenError> for ApiError {
     }
 }
 
+/// Returns the roles that the caller can give a token of their own.
+pub fn console_token_roles(caller: &Caller) -> BTreeSet<Role> {
+    crate::authorization::token_roles(&CONSOLE_TOKEN_ROLES.into(), &caller.roles)
+}
+
 impl CreateApiToken {
     fn into_grant(self, caller: &Caller) -> Result<Grant, ApiError> {
         let Self { roles, ip_ranges, clients, days, .. } = self;
-        if roles
-            .iter()
-            .any(|role| !CONSOLE_TOKEN_ROLES.contains(role) || !caller.roles.contains(role))
-        {
-            let problem =
-                "expected some of viewer, initiator and auditor, and only roles that you have";
+        if !roles.iter().all(|role| console_token_roles(caller).contains(role)) {
+            let problem = "expected some of viewer, initiator and auditor, and only roles that you \
+                           have. Administrators and regulators can choose only viewer";
             return Err(ApiError::invalid_field("roles", problem));
         }
         if !(1..=MAX_DAYS).contains(&days) {

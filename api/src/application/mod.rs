@@ -48,7 +48,7 @@ pub mod views;
 mod wallets;
 mod webhooks;
 
-pub use api_tokens::{ApiTokenView, CONSOLE_TOKEN_ROLES};
+pub use api_tokens::{ApiTokenView, console_token_roles};
 pub use approvals::{PasskeyToUse, VoteRequest};
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;

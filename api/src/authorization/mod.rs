@@ -62,6 +62,16 @@ pub const OPERATORS: &[Role] = &[
 /// Read permissions still add up as usual.
 const STRICT_ROLES: [Role; 2] = [Role::Administrator, Role::Regulator];
 
+/// Returns the roles of a token that was granted `granted`, and whose owner now has `owners`.
+///
+/// A token that omits a strict role of its owner would escape that role's restriction, so it keeps
+/// only `viewer`.
+pub fn token_roles(granted: &BTreeSet<Role>, owners: &BTreeSet<Role>) -> BTreeSet<Role> {
+    let escapes = STRICT_ROLES.iter().any(|role| owners.contains(role) && !granted.contains(role));
+    let roles = granted.intersection(owners).copied();
+    roles.filter(|role| !escapes || *role == Role::Viewer).collect()
+}
+
 /// The operation that returns log entries, which the configuration can make public.
 const READ_ENTRIES: &str = "read_entry_bundle";
 /// The operation that serves the clients' proof-of-reserves page, which can be made public too.

@@ -9,7 +9,7 @@ use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
 use uuid::Uuid;
 
-use super::{Authorization, AuthorizationConfig, Permission};
+use super::{Authorization, AuthorizationConfig, Permission, token_roles};
 use crate::{
     caller::{Caller, Credential, STEP_UP_S},
     failure::ApiError,
@@ -304,4 +304,13 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "sign_transfer",
     ];
     assert_eq!(reached, BTreeSet::from(expected));
+}
+
+#[test]
+fn a_token_cannot_shed_its_owners_strict_role() {
+    let owners = [Role::Regulator, Role::Initiator, Role::Viewer].into();
+    assert_eq!(token_roles(&owners, &owners), owners);
+    let granted = [Role::Initiator, Role::Viewer].into();
+    assert_eq!(token_roles(&granted, &owners), [Role::Viewer].into());
+    assert_eq!(token_roles(&granted, &granted), granted);
 }

@@ -18,6 +18,7 @@ use crate::access::{
     allows,
 };
 use crate::{
+    authorization::token_roles,
     caller::{Caller, Credential},
     failure::{ApiError, SignatureError},
 };
@@ -85,10 +86,10 @@ impl SignIn {
         };
         let roles = self.governance.roles(grant.user).or_else(as_service_account);
         let roles = roles.ok_or_else(|| rejected(Kind::LapsedCredential))?;
-        let roles = grant.roles.intersection(&roles).copied().collect();
+        let roles = token_roles(&grant.roles, &roles);
         // A token that predates a suspension may be stolen, so it never regains its rights. During
-        // the suspension it still works for recovery proposals, because issuing a new token
-        // requires access to the server.
+        // the suspension it still works for recovery proposals, because a suspended user can't
+        // create another one.
         let standing = self.governance.standing(grant.user, issued_at);
         if standing.is_revoked {
             tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");

@@ -26,6 +26,8 @@ const STATUS_KEY: &str = "authentication-status";
 /// The most IP addresses that an hour lists for one kind of event and one credential. Further events
 /// are counted without their address.
 const MAX_ADDRESSES: usize = 32;
+/// From this many groups in an hour, further failures are counted without their address.
+const MAX_FAILURE_GROUPS: usize = 128;
 /// A credential's last use is stored at most this often, in seconds.
 const LAST_USE_PRECISION_S: u64 = 60;
 /// The failures of a [`Threat`] must reach its threshold within this many seconds.
@@ -415,7 +417,8 @@ fn add_to_hour(hour: &mut Vec<AuthenticationEvent>, mut event: AuthenticationEve
     };
     let addresses: Vec<_> =
         hour.iter().filter(|other| is_alike(other)).map(|other| other.address).collect();
-    if addresses.len() >= MAX_ADDRESSES && !addresses.contains(&event.address) {
+    let is_flood = kind.is_failure() && hour.len() >= MAX_FAILURE_GROUPS;
+    if (is_flood || addresses.len() >= MAX_ADDRESSES) && !addresses.contains(&event.address) {
         event.address = None;
     }
     match hour.iter_mut().find(|other| is_alike(other) && other.address == event.address) {

@@ -6,6 +6,7 @@ use axum::{
 };
 use serde::Deserialize;
 use strongroom_api::{
+    access::{AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent},
     failure::ApiError,
     rest::{Problem, csv_cell},
 };
@@ -144,7 +145,7 @@ async fn read(
     let oldest_row = rows.last().filter(|_| next_row.is_some()).map(|row| row.read("time"));
     let mut floor: Option<Timestamp> = oldest_row.transpose()?;
     let mut after = next_row;
-    let mut events = authentication_events(context, query, floor).await?;
+    let mut events = authentication_events(context, query, floor, limit).await?;
     if let Some(last) = events.get(usize::try_from(limit).unwrap_or(usize::MAX)) {
         // The rows below the new floor aren't shown yet, so the next page reads them again.
         (floor, after) = (Some(last.time), query.after);
@@ -188,12 +189,14 @@ async fn logged_rows(
     context.application.rows(&context.caller, &SECURITY_EVENTS, filter, range).await
 }
 
-/// Returns the matching events since `floor`, newest first. Routine sign-ins would drown the others,
+/// Returns the matching events since `floor`, newest first, and stops after the day that exceeds
+/// `limit`. Routine sign-ins would drown the others,
 /// so only a search or the category's own filter shows them.
 async fn authentication_events(
     context: &PageContext,
     query: &EventQuery,
     floor: Option<Timestamp>,
+    limit: u32,
 ) -> Result<Vec<SecurityEvent>, ApiError> {
     let is_chosen = query.category == "authentication";
     if !context.may("read_authentication_events") || !(is_chosen || query.category.is_empty()) {
@@ -201,13 +204,22 @@ async fn authentication_events(
     }
     let (since, until) = query.days(context.now)?;
     let since = floor.map_or(since, |floor| since.max(Date::from_timestamp(floor)));
-    let mut events = context.application.authentication_log()?.between(since, until).await?;
-    events.retain(|event| {
+    let since = since.max(Date::from_timestamp(context.now).minus(AUTHENTICATION_RETENTION_DAYS));
+    let is_shown = |event: &&AuthenticationEvent| {
         query.before.is_none_or(|before| event.time < before)
             && floor.is_none_or(|floor| event.time >= floor)
             && (is_chosen || !query.q.is_empty() || !describe::is_routine(event))
-    });
+    };
+    let log = context.application.authentication_log()?;
     let tokens = context.application.api_tokens(&context.caller).await?;
-    let described = events.iter().map(|event| describe::authentication(context, &tokens, event));
-    Ok(described.filter(|event| query.matches(event)).collect())
+    let mut found = Vec::new();
+    let mut day = until.min(Date::from_timestamp(query.before.unwrap_or(context.now)));
+    while day >= since && u32::try_from(found.len()).is_ok_and(|count| count <= limit) {
+        let events = log.between(day, day).await?;
+        let described = events.iter().filter(is_shown);
+        let described = described.map(|event| describe::authentication(context, &tokens, event));
+        found.extend(described.filter(|event| query.matches(event)));
+        day = day.minus(1);
+    }
+    Ok(found)
 }

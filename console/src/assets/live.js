@@ -16,7 +16,7 @@ export function keepUpToDate() {
   const isInUse = () =>
     isEdited || result.textContent || String(getSelection()) || Date.now() - movedAt < REST_MS ||
     document.querySelector("dialog[open], details[open], [aria-busy=true]") ||
-    (main !== document.activeElement && main.contains(document.activeElement));
+    main.querySelector(":focus-visible, :is(input, select, textarea):focus");
 
   const update = async () => {
     if (document.hidden) return;
@@ -29,6 +29,7 @@ export function keepUpToDate() {
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     document.getElementById("outdated")?.remove();
     if (isInUse()) {
+      if (Date.now() - movedAt >= INTERVAL_MS) showPaused();
       // Only the menu's badges change.
       patch(document.querySelector(".places"), page.querySelector(".places"));
       return;
@@ -49,6 +50,13 @@ function patch(shown, fresh) {
   const [before, after] = [[...shown.children], [...fresh.children]];
   if (before.length !== after.length) shown.replaceChildren(...after);
   else before.forEach((child, index) => child.isEqualNode(after[index]) || child.replaceWith(after[index]));
+}
+
+/// Says that the page is waiting for the user. The next update replaces the footer, and so removes it.
+function showPaused() {
+  if (document.getElementById("paused")) return;
+  const notice = Object.assign(document.createElement("span"), { id: "paused", role: "status", textContent: "Updates are paused while you use this page. Reload to resume them." });
+  document.querySelector(".foot").append(notice);
 }
 
 /// A monitor that has silently stopped would suggest that all is well.

@@ -481,6 +481,8 @@ function dialogs() {
     return true;
   };
   const openLinked = () => {
+    // A link can carry a policy draft, whose page the user must see first.
+    if (document.getElementById(location.hash.slice(1))?.matches("[data-unlinked]")) return;
     // Otherwise the page wouldn't reload after the form is sent, because only its fragment changes.
     if (open(location.hash.slice(1))) history.replaceState(null, "", location.pathname + location.search);
   };

@@ -178,6 +178,9 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     desk.await_attempt(&queued, 1, "broadcast_at");
 
     browser.goto(&strongroom.server.page("/security"));
+    act_on(&browser, "is stuck", "Cancel…");
+    browser.await_text("#cancel", "Request approval");
+    browser.goto(&strongroom.server.page("/security"));
     act_on(&browser, "is stuck", "Speed up…");
     browser.await_text("#speed-up", "Confirming now costs about");
     browser.await_text("section[aria-labelledby='queued']", "1 can’t confirm before it");

@@ -124,10 +124,17 @@ impl ComplianceServer {
 
     /// Like [`Self::invite_officer`], for any approver.
     pub fn invite_as_officer(&self, desk: &Desk, user: &str) -> String {
+        self.invite_to_both_consoles(desk, user).0
+    }
+
+    /// Like [`Self::invite_as_officer`], and also returns the invitation's secret for the custody
+    /// server.
+    pub fn invite_to_both_consoles(&self, desk: &Desk, user: &str) -> (String, String) {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
         desk.change_users(&json!({ "change_rights": rights }));
-        format!("{}/enroll#{}", self.console, desk.invite_everywhere(user).compliance)
+        let secrets = desk.invite_everywhere(user);
+        (format!("{}/enroll#{}", self.console, secrets.compliance), secrets.custody)
     }
 
     /// Runs a `strongroom-compliance` subcommand with this server's configuration, and returns its

@@ -59,7 +59,9 @@ pub(crate) fn run(root: &Path, options: &Run) {
         strongroom.slow_down_polling();
     }
     let compliance_server = screen_sanctions(&strongroom, &ether, compliance_port);
-    let officer_link = compliance_server.invite_officer(&strongroom.desk);
+    let officer = &strongroom.desk.institution.approvers[1].id;
+    let (officer_link, officer_secret) =
+        compliance_server.invite_to_both_consoles(&strongroom.desk, officer);
     println!("== Console users");
     let waiting = Payment { amount: litecoin.amount / 4, ..litecoin };
     let newcomers = strongroom.invite_newcomers(&waiting);
@@ -81,7 +83,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
         show("compliance", &compliance_server.console);
         show("API", &format!("{}/api/v1/openapi.json, and /graphql", strongroom.server.url()));
         show("logs", &format!("{}/*/*.log", root.display()));
-        show_next_steps(&strongroom, root, &newcomers, &officer_link);
+        show_next_steps(&strongroom, root, &newcomers, &officer_link, &officer_secret);
         attend_until_signal(&strongroom, options.background);
     }
     strongroom.stop();
@@ -294,10 +296,13 @@ fn show_next_steps(
     root: &Path,
     newcomers: &Newcomers,
     officer_link: &str,
+    officer_secret: &str,
 ) {
     println!("\nTry next. Each link works until you have created a passkey with it.");
     println!("   Approve the pending withdrawal  {}", newcomers.approver);
     println!("   Review the held deposit         {officer_link}");
+    let custody_link = strongroom.server.page(&format!("/enroll#{officer_secret}"));
+    println!("     and that user's other pages   {custody_link}");
     println!("   Look around, read-only          {}", newcomers.viewer);
     println!("   Use the CLI                     {}", configure_cli(&strongroom.desk).1);
     println!("   List withdrawals through the API:");

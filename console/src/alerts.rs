@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     escape::{Markup, markup},
-    format::{capitalized, short_id, words},
+    format::{amount_text, capitalized, short_id, words},
     frame::PageContext,
     rotation::active_wallet,
 };
@@ -94,9 +94,23 @@ fn subject(context: &PageContext, alert: &Alert) -> String {
         let wallet = || context.label(LabelTarget::Wallet(WalletId(id)));
         let signer = context.label(LabelTarget::Signer(SignerId(id)));
         let user = || context.names.get(&UserId(id)).map(ToString::to_string);
-        signer.or_else(user).or_else(|| wallet().filter(|_| context.may("read_wallets")))
+        let wallet = || wallet().filter(|_| context.may("read_wallets"));
+        signer.or_else(user).or_else(wallet).or_else(|| transfer_name(context, TransferId(id)))
     };
     format!("{}: {}", words(&alert.job), readable_subject(&alert.subject, name))
+}
+
+/// Names a transfer by its amount and client, such as `0.5 BTC for Aurora Capital`.
+fn transfer_name(context: &PageContext, id: TransferId) -> Option<String> {
+    if !context.may("read_transfer") || context.caller.clients.is_some() {
+        return None;
+    }
+    let (amount, client) = context.state(|state| {
+        let intent = &state.transfers.get(&id)?.request()?.intent;
+        let client = state.accounts.get(&intent.account)?.active().ok()?.client;
+        Some((amount_text(&context.tokens, intent.amount, intent.asset), client))
+    })?;
+    Some(format!("{amount} for {}", context.label(LabelTarget::Client(client))?))
 }
 
 /// Replaces each ID with its name, or shortens it. Nothing is dropped, because two alerts about one

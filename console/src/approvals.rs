@@ -81,6 +81,21 @@ fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
     Some(calls::facts(context, intent.call.as_ref()?, intent.network))
 }
 
+/// Describes a change of users by named facts, for a closed proposal, which has no approval message
+/// anymore. Empty for other proposals.
+fn changed_rights(context: &PageContext, proposal: &Row) -> Vec<(&'static str, String)> {
+    let Ok(Subject::Users(change)) = proposal.read("subject") else { return Vec::new() };
+    let mut facts = vec![("Change", crate::format::words(change.name()))];
+    facts.extend(change.user().map(|user| ("User", context.name(&user.to_string()))));
+    let details = proposal.get("subject").get("users").and_then(|users| users.get(change.name()));
+    let details = details.map(Row::from_json).unwrap_or_default();
+    for (name, field) in [("Roles", "roles"), ("Groups", "groups")] {
+        let items = details.texts(field);
+        facts.extend((!items.is_empty()).then(|| (name, items.join(", "))));
+    }
+    facts
+}
+
 /// Lists a withdrawal's anomalies. Empty for other proposals.
 pub(super) fn unusual(proposal: &Row) -> String {
     let facts = proposed_transfer(proposal).map(|transfer| transfer.unusual).unwrap_or_default();

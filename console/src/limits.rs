@@ -188,7 +188,7 @@ mod tests {
         };
         let half = shown("transfers", "500", false);
         assert!(half.contains("width=\"50%\"") && !half.contains("near"), "{half}");
-        assert!(half.contains("&lt;b&gt;") && half.contains("1 d 0 h"), "{half}");
+        assert!(half.contains("&lt;b&gt;") && half.contains("1 d"), "{half}");
         let nearly = shown("eur", "950", false);
         assert!(nearly.contains("near") && nearly.contains("9 EUR of 10 EUR"), "{nearly}");
         let unknown = shown("eur", "0", true);

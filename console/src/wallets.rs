@@ -152,7 +152,7 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     } else if runs_low(context, row)? {
         state_as(Tone::Held, "Runs low")
     } else if !row.get("state_reason").is_null() {
-        state_as(Tone::Waits, "Waits")
+        state_as(Tone::Waits, "Waiting")
     } else {
         state_as(Tone::Paid, "Active")
     })

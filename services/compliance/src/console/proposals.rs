@@ -118,6 +118,10 @@ impl DecisionForm {
             ChosenOutcome::Returned => (HeldOutcome::Returned, self.return_to.trim()),
             ChosenOutcome::Seized => (HeldOutcome::Seized, self.authority_address.trim()),
         };
+        if to.is_empty() {
+            let reason = "enter the address to which the deposit may be paid";
+            return Err(ApiError::Malformed(reason.to_owned()));
+        }
         // The custody server validates the address too, but it must never receive a name that was
         // typed into this field.
         let to = parse_address(payment.details.network, to);

@@ -119,6 +119,10 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     browser.await_shown("a[href='/security']:not([aria-current]):is(.filter a)");
     let events = browser.await_text(EVENTS, "roles: viewer, officer");
     assert!(!events.contains("Failed sign-in"), "{events}");
+    let changes = strongroom.desk.auditor().get("/security-events?kind=change_rights").ok();
+    let approval = format!("/approvals/{}", text(&changes["data"][0], "proposal"));
+    browser.goto(&strongroom.server.page(&approval));
+    browser.await_text(".facts", "Roles");
     browser.close(&[]);
     let entries = strongroom.desk.auditor().get("/log/entries?limit=500").ok();
     assert!(!entries.to_string().contains("127.0.0.1"));
@@ -184,7 +188,6 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     act_on(&browser, "is stuck", "Speed up…");
     browser.await_text("#speed-up", "Confirming now costs about");
     browser.await_text("section[aria-labelledby='queued']", "1 can’t confirm before it");
-    browser.click_on("Recommended");
     browser.click_on("Confirm");
     browser.await_text("main", "awaits its approvers");
     let transaction = desk.initiator().get(&format!("/transactions/{stuck}")).ok();

@@ -182,8 +182,15 @@ impl Projections {
             .unwrap_or(Err(QueryError::Closed))
     }
 
+    /// Applies and commits the entries after [`Self::head`], for a caller that reads the log itself
+    /// instead of calling [`Self::run`]. It must have checked that they extend that head's hash.
+    pub async fn extend(&self, records: Vec<Record>) -> Result<Head, RunError> {
+        self.apply(records).await?;
+        self.commit().await
+    }
+
     /// Removes all rows.
-    async fn empty(&self) -> Result<Head, RunError> {
+    pub async fn empty(&self) -> Result<Head, RunError> {
         self.write(|db| {
             apply::empty(db)?;
             Ok(apply::head(db)?)

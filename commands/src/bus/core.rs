@@ -25,6 +25,14 @@ pub(super) struct Core {
     pub(super) stopped: watch::Sender<Option<String>>,
 }
 
+/// Applies an entry of the server's own log.
+pub(super) fn evolve(state: &mut State, record: &Record) -> Result<(), LoadError> {
+    let position = record.entry.position.get();
+    let unreadable = |reason: String| LoadError::Unreadable { position, reason };
+    let recorded = crate::recorded(record).map_err(|error| unreadable(error.to_string()))?;
+    state.evolve(&recorded).map_err(|error| unreadable(error.to_string()))
+}
+
 impl Core {
     pub(super) async fn load(
         log: &dyn AppendLog,
@@ -54,19 +62,12 @@ impl Core {
             let Some(last) = page.last() else { return Ok(core) };
             next = last.entry.position.next().unwrap_or(next);
             for record in &page {
-                core.load_record(record)?;
+                evolve(&mut core.state, record)?;
             }
             report_progress(last.entry.position);
             // Yield between pages, so that the runtime can do other work, such as shutting down.
             tokio::task::yield_now().await;
         }
-    }
-
-    fn load_record(&mut self, record: &Record) -> Result<(), LoadError> {
-        let position = record.entry.position.get();
-        let unreadable = |reason: String| LoadError::Unreadable { position, reason };
-        let recorded = crate::recorded(record).map_err(|error| unreadable(error.to_string()))?;
-        self.state.evolve(&recorded).map_err(|error| unreadable(error.to_string()))
     }
 
     /// Applies an entry that a replica has verified. On failure, stops the bus and returns why.

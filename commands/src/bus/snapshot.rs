@@ -1,16 +1,28 @@
 //! Snapshots of the state that a bus derived from its log, so that the next start doesn't have to
 //! replay the whole log.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use strongroom_domain::{Head, State};
-use strongroom_store::{AppendLog, ReadError};
+use strongroom_store::{AppendLog, ReadError, Record};
+
+use super::{LoadError, core::evolve};
 
 /// The state as of an entry. The bus doesn't verify it, so load only a snapshot that this server
 /// wrote itself.
-#[derive(Default, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Snapshot(pub(super) State);
 
 impl Snapshot {
+    /// Returns the last entry that the state contains.
+    pub const fn head(&self) -> Head {
+        self.0.head
+    }
+
+    /// Applies the entry after [`Self::head`]. Discard the snapshot if this fails.
+    pub fn apply(&mut self, record: &Record) -> Result<(), LoadError> {
+        evolve(&mut self.0, record)
+    }
+
     /// Returns whether the log contains the snapshot's last entry, whose hash commits to all
     /// earlier entries. The empty snapshot matches every log.
     pub(super) async fn belongs_to(&self, log: &dyn AppendLog) -> Result<bool, ReadError> {

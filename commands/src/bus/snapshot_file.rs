@@ -57,6 +57,19 @@ impl SnapshotFile {
         }
     }
 
+    /// Writes a snapshot that no bus holds, and hands it back. A failure is only logged.
+    pub async fn save(&self, snapshot: Snapshot) -> Snapshot {
+        let Self { path, sealer } = self.clone();
+        let saving = spawn_blocking(move || {
+            let write = |out: &mut dyn io::Write| Ok(serde_json::to_writer(out, &snapshot)?);
+            if let Err(reason) = sealer.write_snapshot(&path, CONTEXT, write) {
+                tracing::warn!(%reason, "can't write a snapshot, so the next start will take longer");
+            }
+            snapshot
+        });
+        saving.await.unwrap_or_default()
+    }
+
     async fn write(&self, bus: Bus) -> Result<(), SnapshotTaskError> {
         let Self { path, sealer } = self.clone();
         let write = move || sealer.write_snapshot(&path, CONTEXT, |out| bus.write_snapshot(out));

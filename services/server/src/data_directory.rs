@@ -42,6 +42,16 @@ const MIN_FREE_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct DataDirectory(PathBuf);
 
+/// A running server's exclusive lock on its data directory.
+pub(crate) struct DirectoryLock(fs::File);
+
+impl Drop for DirectoryLock {
+    /// Closing the file wouldn't release the lock while a forked child still has a copy of it.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
+
 /// The server's latest public keys, as stored in `server.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -67,6 +77,9 @@ pub enum DataError {
     /// A file couldn't be written durably.
     #[error(transparent)]
     Write(#[from] DurableFileError),
+    /// Another server is running with this directory.
+    #[error("another server is using {}: give each server its own data directory", .0.display())]
+    InUse(PathBuf),
     /// The contents of `path` are invalid, for the given `reason`.
     #[error("{} is corrupt: {reason}. Restore the directory from its backup", path.display())]
     Corrupt { path: PathBuf, reason: String },
@@ -168,6 +181,19 @@ impl DataDirectory {
     /// Returns the path of the projections database. It can be deleted while the server is stopped.
     pub fn read_model(&self) -> PathBuf {
         self.0.join("read.db")
+    }
+
+    /// Locks the directory's caches against other servers, because the log's own lock doesn't cover a
+    /// standby, which writes them too.
+    pub(crate) fn lock(&self) -> Result<DirectoryLock, DataError> {
+        let path = self.0.join("server.lock");
+        let failed = |source| DataError::Io { step: "lock", path: path.clone(), source };
+        let file = fs::File::create(&path).map_err(failed)?;
+        match file.try_lock() {
+            Ok(()) => Ok(DirectoryLock(file)),
+            Err(fs::TryLockError::WouldBlock) => Err(DataError::InUse(self.0.clone())),
+            Err(fs::TryLockError::Error(source)) => Err(failed(source)),
+        }
     }
 
     /// Returns the path of the state snapshot, which speeds up startup. It can be deleted.

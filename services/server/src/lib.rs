@@ -23,6 +23,7 @@
 //! - `addresses.rs`: combines REST, GraphQL and the console with their middleware.
 //! - [`data_directory`]: the server's keys and files.
 //! - [`log_backend`]: opens the log on any supported database.
+//! - `standby.rs`: follows the log while another server holds it.
 //! - [`recovery`]: detects missing log entries and recovers them from a signer.
 
 mod addresses;
@@ -40,6 +41,7 @@ pub mod reasons;
 pub mod recovery;
 mod rejections;
 mod replicas;
+mod standby;
 mod traces;
 mod witness;
 
@@ -59,7 +61,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{
     Bus, LogClock,
-    bus::SnapshotFile,
+    bus::{Snapshot, SnapshotFile},
     worker::{Wakeup, Worker},
 };
 use strongroom_credentials::ServiceKind;
@@ -72,8 +74,9 @@ use tokio::{sync::watch, task::JoinSet};
 use self::{
     addresses::{ListeningAddresses, starting},
     checkpoints::CheckpointFile,
-    data_directory::DataDirectory,
+    data_directory::{DataDirectory, DirectoryLock},
     jobs::Running,
+    standby::{AcquiredLog, acquire_log},
 };
 
 /// How many entries must follow the last snapshot before a new one is written. Replaying fewer
@@ -87,6 +90,7 @@ pub struct Server {
     worker: Worker,
     tasks: JoinSet<ServeError>,
     snapshots: SnapshotFile,
+    lock: DirectoryLock,
 }
 
 /// Starts the monitor and the server, and serves until SIGTERM or SIGINT.
@@ -109,18 +113,6 @@ pub async fn until_told(config: Config) -> Result<(), ServeError> {
     server.run(stop_requested).await
 }
 
-/// Opens the log and the state that servers keep outside it.
-async fn open_log(
-    config: &Config,
-    directory: &DataDirectory,
-    sealer: &Arc<Sealer>,
-) -> Result<(Arc<dyn AppendLog>, ServerState), ServeError> {
-    let location = config.log_location();
-    let options = config.log_options();
-    let log = log_backend::open_when_free(&location, &options).await?;
-    Ok((log, ServerState::open(&location, &options, &directory.state(), Arc::clone(sealer)).await?))
-}
-
 fn authorization(config: &Config) -> Authorization {
     let public_entries = config.transparency.public_entries;
     let public_reserves = config.transparency.public_reserves;
@@ -132,7 +124,7 @@ impl Server {
     /// Starts the server: opens and replays the log, starts the background jobs, and begins
     /// serving.
     ///
-    /// On PostgreSQL and KurrentDB, this waits as a standby while another server holds the log.
+    /// On PostgreSQL and KurrentDB, this follows the log as a standby while another server holds the log.
     pub async fn open(config: Config) -> Result<Self, ServeError> {
         let directory = DataDirectory::open(&config.data)?;
         directory.check_room()?;
@@ -156,13 +148,17 @@ impl Server {
         configuration::check_parts(&config, &tls)?;
         // A standby waits here until it acquires the log. The configuration was validated above, so
         // that mistakes surface now rather than at failover.
-        let (log, state) = open_log(&config, &directory, &sealer).await?;
+        let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
+        let AcquiredLog { log, followed, lock } =
+            Box::pin(acquire_log(&config, &directory, &snapshots)).await?;
+        let (location, options) = (config.log_location(), config.log_options());
+        let state =
+            ServerState::open(&location, &options, &directory.state(), Arc::clone(&sealer)).await?;
         // Replaying a long log takes minutes, so the server listens first and reports its progress.
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
             ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;
-        let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
-        let bus = replay_log(log, &snapshots, &reached).await?;
+        let bus = Box::pin(replay_log(log, followed, &snapshots, &reached)).await?;
         bus.read(|state| keys.check(state))?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
@@ -220,7 +216,7 @@ impl Server {
         let application = Application::new(parts, &config.limits);
         // Install the routes last, because requests can depend on every component.
         listening_addresses.open(application.clone(), sign_in, &config)?;
-        Ok(Self { listening_addresses, application, worker, tasks, snapshots })
+        Ok(Self { listening_addresses, application, worker, tasks, snapshots, lock })
     }
 
     /// Returns the address of the main listener.
@@ -233,7 +229,8 @@ impl Server {
         self,
         stop_requested: impl Future<Output = ()> + Send,
     ) -> Result<(), ServeError> {
-        let Self { listening_addresses, application, worker, mut tasks, snapshots } = self;
+        let Self { listening_addresses, application, worker, mut tasks, snapshots, lock: _lock } =
+            self;
         let result = tokio::select! {
             () = stop_requested => Ok(()),
             reason = application.worker().failed() => Err(ServeError::Stopped(reason)),
@@ -265,15 +262,21 @@ impl Server {
     }
 }
 
-/// Rebuilds the state from the snapshot and the log, and reports each position reached.
+/// Rebuilds the state from what a standby has `followed`, or else the snapshot file, and the rest of
+/// the log. Reports each position reached.
 async fn replay_log(
     log: Arc<dyn AppendLog>,
+    followed: Option<Box<Snapshot>>,
     snapshots: &SnapshotFile,
     reached: &watch::Sender<Position>,
 ) -> Result<Bus, ServeError> {
     let reached = |position| _ = reached.send_replace(position);
     let log_clock = LogClock::new(clock::now);
-    let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
+    let snapshot = match followed {
+        Some(state) => Some(*state),
+        None => snapshots.read().await,
+    };
+    let bus = Bus::open_with_clock(log, log_clock, snapshot, &reached).await?;
     // Write the snapshot now, while nothing else uses the bus.
     snapshots.write_if_due(&bus, SNAPSHOT_AFTER_ENTRIES).await;
     if bus.read(|state| state.governance.in_force().is_err()) {

@@ -16,9 +16,7 @@ use strongroom_api::{
 };
 use tokio::{net::TcpListener, sync::watch};
 
-use crate::{ServeError, Server};
-
-const WAITING_METRICS: &str = "# TYPE strongroom_active gauge\nstrongroom_active 0\n";
+use crate::{ServeError, Server, standby};
 
 /// The listener for health checks and metrics. Dropping it closes the socket.
 pub struct Monitor {
@@ -69,9 +67,16 @@ fn waiting_routes() -> Router {
             "the server is waiting for the log or still replaying it".to_owned(),
         ))
     };
-    let metrics = || async { system::metrics_response(WAITING_METRICS.to_owned()) };
+    let metrics = || async { system::metrics_response(waiting_metrics()) };
     Router::new()
         .route("/healthz", get(system::healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
+}
+
+fn waiting_metrics() -> String {
+    let gauge =
+        |name, value| format!("# TYPE strongroom_{name} gauge\nstrongroom_{name} {value}\n");
+    let behind = standby::entries_behind().map(|entries| gauge("standby_entries_behind", entries));
+    gauge("active", 0) + &behind.unwrap_or_default()
 }

@@ -48,8 +48,14 @@ fn a_standby_server_takes_over_and_finishes_payments() {
         transfers.push(transfer);
     }
     let acknowledged = strongroom.desk.initiator().get("/log/head").ok();
+    await_caught_up(&monitor);
     strongroom.server.kill();
     second.await_service();
+    let log = std::fs::read_to_string(second.log()).unwrap();
+    let (_, behind) = log.split_once("entries_behind=").expect("a takeover");
+    let behind: u64 = behind.split_whitespace().next().unwrap().parse().unwrap();
+    assert!(behind < 100 && behind < acknowledged["position"].as_u64().unwrap() / 2, "{log}");
+    assert!(!log.contains("rebuilding") && !log.contains("reading the whole log"), "{log}");
     strongroom.desk.url = second.url();
     strongroom.server = second;
     let before = acknowledged["position"].as_u64().unwrap() - 1;
@@ -76,6 +82,15 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     restores_a_lost_database(&mut strongroom, &location, &cluster.database());
     strongroom.desk.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
     strongroom.stop();
+}
+
+/// Waits until a standby reports that it has applied the whole log.
+fn await_caught_up(monitor: impl Fn(&str) -> Option<String>) {
+    let began = std::time::Instant::now();
+    while !monitor("/metrics").unwrap().contains("\nstrongroom_standby_entries_behind 0\n") {
+        assert!(began.elapsed() < strongroom_sandbox::journey::TIMEOUT, "the standby lags");
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.

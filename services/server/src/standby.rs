@@ -1,0 +1,268 @@
+//! The hot standby. While another server holds the log, this one follows it through a read-only
+//! connection, so that it has almost nothing to replay when it takes over.
+//!
+//! Nothing that a standby has read is trusted at takeover: the bus and the projections check that the
+//! log contains their last entry, and start over otherwise.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use strongroom_api::config::Config;
+use strongroom_commands::bus::{LoadError, Snapshot, SnapshotFile};
+use strongroom_projections::Projections;
+use strongroom_store::{
+    AppendLog, Head, LogLocation, OpenError, PAGE_LIMIT, Position, RawLog, ReadError, Record,
+    backend::Continuity,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    SNAPSHOT_AFTER_ENTRIES, ServeError,
+    data_directory::{DataDirectory, DirectoryLock},
+    log_backend,
+};
+
+/// How often a standby tries to acquire the log.
+const ACQUIRE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often it looks for new entries, once it has caught up.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a read may hang before the standby reconnects. A takeover can be delayed by this much.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The shortest time between two of its snapshots.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_hours(1);
+
+/// The gauge `strongroom_standby_entries_behind`.
+static ENTRIES_BEHIND: Mutex<Option<u64>> = Mutex::new(None);
+
+/// Returns how many entries this process has yet to apply as a standby. `None` if it isn't one, or
+/// can't read the log.
+pub(crate) fn entries_behind() -> Option<u64> {
+    *ENTRIES_BEHIND.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn set_entries_behind(entries: Option<u64>) {
+    *ENTRIES_BEHIND.lock().unwrap_or_else(PoisonError::into_inner) = entries;
+}
+
+/// A log that only this server can append to.
+pub(crate) struct AcquiredLog {
+    pub(crate) log: Arc<dyn AppendLog>,
+    /// The state that this server built as a standby, if it was one.
+    pub(crate) followed: Option<Box<Snapshot>>,
+    pub(crate) lock: DirectoryLock,
+}
+
+/// Opens the log for appending, and follows it as a standby while another server holds it.
+///
+/// A standby doesn't listen, so load balancers see it as unavailable. This also waits while a
+/// PostgreSQL cluster has no primary. On SQLite, a locked log is an error instead.
+pub(crate) async fn acquire_log(
+    config: &Config,
+    directory: &DataDirectory,
+    snapshots: &SnapshotFile,
+) -> Result<AcquiredLog, ServeError> {
+    let (location, options) = (config.log_location(), config.log_options());
+    let mut standby = None;
+    let log = loop {
+        match log_backend::open(&location, &options).await {
+            Ok(log) => break log,
+            Err(OpenError::Locked { .. }) if !matches!(location, LogLocation::Sqlite(_)) => {
+                if standby.is_none() {
+                    standby = Some(Standby::open(directory, snapshots).await?);
+                    tracing::warn!(%location, "standby: following the log, which another server has");
+                }
+            }
+            // The other server may still hold the log, or the database is restarting or failing
+            // over.
+            Err(OpenError::Unavailable(reason))
+                if standby.is_some() || location.is_postgres_cluster() =>
+            {
+                tracing::warn!(%location, reason, "standby: the log's database is unavailable");
+            }
+            Err(error) => return Err(error.into()),
+        }
+        match &mut standby {
+            Some(standby) => standby.follow(config, snapshots).await?,
+            None => sleep(ACQUIRE_INTERVAL).await,
+        }
+    };
+    let Some(standby) = standby else {
+        return Ok(AcquiredLog { log, followed: None, lock: directory.lock()? });
+    };
+    set_entries_behind(None);
+    let entries_behind = standby.behind(log.head());
+    tracing::warn!(%location, entries_behind, "acquired the log: this server is taking over");
+    Ok(AcquiredLog { log, followed: Some(Box::new(standby.state)), lock: standby.lock })
+}
+
+/// The state and the projections of a standby. After a restart, they can be at different entries.
+struct Standby {
+    state: Snapshot,
+    projections: Projections,
+    reader: Option<Box<dyn RawLog>>,
+    /// The last entry in the snapshot file.
+    saved: Position,
+    next_snapshot: Instant,
+    lock: DirectoryLock,
+}
+
+impl Standby {
+    async fn open(directory: &DataDirectory, snapshots: &SnapshotFile) -> Result<Self, ServeError> {
+        let lock = directory.lock()?;
+        let state = snapshots.read().await.unwrap_or_default();
+        Ok(Self {
+            saved: state.head().position,
+            state,
+            projections: Projections::open(directory.read_model())?,
+            reader: None,
+            next_snapshot: Instant::now(),
+            lock,
+        })
+    }
+
+    /// Returns the last entry that both the state and the projections have.
+    fn position(&self) -> Position {
+        self.state.head().position.min(self.projections.head().position)
+    }
+
+    fn behind(&self, end: Head) -> u64 {
+        end.position.get().saturating_sub(self.position().get())
+    }
+
+    /// Applies new entries until the next attempt to acquire the log is due. Fails if an entry is
+    /// corrupt or unknown to this build, because the server couldn't take over either.
+    async fn follow(
+        &mut self,
+        config: &Config,
+        snapshots: &SnapshotFile,
+    ) -> Result<(), ServeError> {
+        let began = Instant::now();
+        while began.elapsed() < ACQUIRE_INTERVAL {
+            let read = timeout(READ_TIMEOUT, self.read(config)).await;
+            let timed_out = |_| Err(ReadError::Unavailable { reason: "no response".to_owned() });
+            let (end, page) = match read.unwrap_or_else(timed_out) {
+                Ok(read) => read,
+                Err(ReadError::Unavailable { reason }) => {
+                    tracing::warn!(reason, "standby: can't read the log");
+                    self.reader = None;
+                    set_entries_behind(None);
+                    sleep(ACQUIRE_INTERVAL.saturating_sub(began.elapsed())).await;
+                    return Ok(());
+                }
+                Err(error) => return Err(LoadError::from(error).into()),
+            };
+            self.apply(end, &page).await?;
+            set_entries_behind(Some(self.behind(end)));
+            if self.behind(end) == 0 {
+                self.save_if_due(snapshots).await;
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the log's head, and the verified page of entries after [`Self::position`].
+    async fn read(&mut self, config: &Config) -> Result<(Head, Vec<Record>), ReadError> {
+        let after = self.position();
+        let reader = if let Some(reader) = &mut self.reader {
+            reader
+        } else {
+            let opened = log_backend::audit(&config.log_location(), &config.log_options()).await;
+            let unavailable =
+                |error: OpenError| ReadError::Unavailable { reason: error.to_string() };
+            self.reader.insert(opened.map_err(unavailable)?)
+        };
+        let end = reader.head().await?;
+        let Some(next) = after.next().filter(|next| *next <= end.position) else {
+            return Ok((end, Vec::new()));
+        };
+        let stored_after = i64::try_from(after.get()).unwrap_or(i64::MAX);
+        let mut continuity = Continuity::from(next);
+        let mut page = Vec::new();
+        for row in reader.raw_after(stored_after, PAGE_LIMIT).await? {
+            let record = Record::checked(continuity.next(), row.entry, row.payload)?;
+            continuity.follow(&record)?;
+            page.push(record);
+        }
+        if page.is_empty() {
+            return Err(ReadError::Unavailable { reason: format!("entry {next} is missing") });
+        }
+        Ok((end, page))
+    }
+
+    async fn apply(&mut self, end: Head, page: &[Record]) -> Result<(), ServeError> {
+        if let Some(records) = continuation(self.state.head(), end, page) {
+            records.iter().try_for_each(|record| self.state.apply(record))?;
+        } else {
+            tracing::warn!("standby: the state belongs to another history; rebuilding it");
+            (self.state, self.saved) = (Snapshot::default(), Position::START);
+        }
+        match continuation(self.projections.head(), end, page) {
+            Some([]) => {}
+            Some(records) => _ = self.projections.extend(records.to_vec()).await?,
+            None => {
+                tracing::warn!(
+                    "standby: the projections belong to another history; rebuilding them"
+                );
+                self.projections.empty().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn save_if_due(&mut self, snapshots: &SnapshotFile) {
+        let position = self.state.head().position;
+        let unsaved = position.get().saturating_sub(self.saved.get());
+        if unsaved >= SNAPSHOT_AFTER_ENTRIES && Instant::now() >= self.next_snapshot {
+            self.state = snapshots.save(std::mem::take(&mut self.state)).await;
+            (self.saved, self.next_snapshot) = (position, Instant::now() + SNAPSHOT_INTERVAL);
+        }
+    }
+}
+
+/// Returns the records of `page` that follow `own`, or `None` if the log, which ends at `end`,
+/// doesn't contain `own`, as after a rollback. The page must not start beyond the entry after `own`.
+fn continuation(own: Head, end: Head, page: &[Record]) -> Option<&[Record]> {
+    if own.position >= end.position && own != end {
+        return None;
+    }
+    let (_, new) =
+        page.split_at(page.partition_point(|record| record.entry.position <= own.position));
+    new.first().is_none_or(|next| next.entry.prev == own.leaf).then_some(new)
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_domain::{Digest, Timestamp};
+    use strongroom_eventlog::EntryRef;
+
+    use super::*;
+
+    /// Returns three chained records, and the head after each.
+    fn history(actor: &str) -> (Vec<Record>, Vec<Head>) {
+        let (mut records, mut heads) = (Vec::new(), vec![Head::EMPTY]);
+        for index in 0..3 {
+            let (position, prev) = (heads[index].position.next().unwrap(), heads[index].leaf);
+            let (time, payload_root) = (Timestamp::EPOCH, Digest::ZERO);
+            let entry = EntryRef { position, time, actor, payload_root, prev };
+            let bytes = entry.encode().unwrap();
+            records.push(Record { entry: entry.to_entry(), bytes, payload: Vec::new() });
+            heads.push(Head { position, leaf: records[index].leaf() });
+        }
+        (records, heads)
+    }
+
+    #[test]
+    fn a_standby_continues_only_the_logs_own_history() {
+        let (records, heads) = history("worker");
+        let (_, forked) = history("genesis");
+        for applied in 0..=3 {
+            assert_eq!(continuation(heads[applied], heads[3], &records), Some(&records[applied..]));
+        }
+        assert_eq!(continuation(forked[2], heads[3], &records), None);
+        assert_eq!(continuation(forked[3], heads[3], &[]), None);
+        assert_eq!(continuation(heads[3], heads[2], &[]), None, "the log was rolled back");
+    }
+}

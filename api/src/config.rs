@@ -40,6 +40,8 @@ pub struct Config {
     /// The format and level of the server's diagnostic messages.
     #[serde(default)]
     pub log: Logging,
+    /// The file to which each HTTP request is appended as a line of JSON, for a SIEM. Default: none.
+    pub access_log: Option<PathBuf>,
     /// The database that stores the event log.
     #[serde(default)]
     pub log_store: LogStore,
@@ -405,6 +407,7 @@ impl Config {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
         resolve(&mut self.data);
         resolve(&mut self.passphrase_file);
+        self.access_log.iter_mut().for_each(resolve);
         self.log_store.password_file.iter_mut().for_each(resolve);
         if let Some(LogLocation::Sqlite(path)) = &mut self.log_store.location {
             resolve(path);

@@ -1,7 +1,11 @@
 //! The `api-token` command: manages API tokens, which authenticate requests as a user or service account.
 //! A new token is written to a file that only its owner can read.
 
-use std::{collections::BTreeSet, future::Future, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    future::Future,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
@@ -10,6 +14,7 @@ use serde_json::json;
 use strongroom_api::{
     access::{ApiTokenScope, ApiTokens, Grant, ListedToken, network},
     names::{self, UserNames},
+    rest::AccessLog,
 };
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
@@ -41,6 +46,8 @@ pub trait TokenHost: Args {
     fn load(&self) -> Result<Self::Config>;
     /// Returns the owner of tokens that are issued without `--user`.
     fn default_owner(config: &Self::Config) -> Option<UserId>;
+    /// Returns the file of the host's access log, if it has one.
+    fn access_log(config: &Self::Config) -> Option<&Path>;
     /// Reads the names in the log, or returns `None` if the host has no log yet.
     fn directory(config: &Self::Config) -> Result<Option<LogDirectory>>;
     /// Opens the state that has the tokens. The host may be running.
@@ -114,6 +121,10 @@ impl<H: TokenHost> TokenCommand<H> {
                 wait_for(async {
                     Ok(ApiTokens(H::state(&config).await?).revoke(token, clock::now()).await?)
                 })?;
+                // Opened last, so that a broken access log can't prevent a revocation.
+                AccessLog::open(H::access_log(&config), &[])
+                    .context("the token is revoked, but that wasn't logged")?
+                    .record_token("token_revoked", token);
                 stdout.report(
                     &json!({ "revoked": token }),
                     format_args!("Revoked API token {token}."),
@@ -159,6 +170,7 @@ impl<H: TokenHost> TokenCreate<H> {
     fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.out)?;
         let config = self.config.load()?;
+        let access_log = AccessLog::open(H::access_log(&config), &[])?;
         let directory = H::directory(&config)?;
         let (id, user, names) = wait_for(async {
             let state = H::state(&config).await?;
@@ -172,6 +184,7 @@ impl<H: TokenHost> TokenCreate<H> {
                 names,
             ))
         })?;
+        access_log.record_token("token_created", id.as_str());
         let result = json!({ "token": id.as_str(), "user": user, "file": self.out });
         let (owner, file) = (user_name(&names, user), self.out.display());
         stdout.report(&result, format_args!("Wrote API token {id} for {owner} to {file}."))

@@ -13,7 +13,7 @@ use axum::{
 use strongroom_domain::{ErrorCode, Refusal};
 use strongroom_follower::LOG_POSITION_HEADER;
 
-use super::{Problem, Shared, operations, problem::render_for_caller};
+use super::{AccessLog, Problem, Shared, operations, problem::render_for_caller};
 use crate::{
     access::{AuthenticationEventKind, network_of},
     application::MAX_PSBT_BYTES,
@@ -59,6 +59,7 @@ pub async fn check(
     };
     let (mut parts, mut body) = request.into_parts();
     let caller = identify(&shared, peer, &mut parts).await.map_err(count_guess)?;
+    AccessLog::attribute(&parts.extensions, &caller);
     let _slot = shared.rates.admit(load, &caller)?;
     authorization.require(&caller, operation)?;
     shared.application.admit(operation)?;

@@ -1,5 +1,6 @@
 //! REST: all documented routes. The handlers only translate between HTTP and `application`.
 
+mod access_log;
 mod audience;
 pub mod authentication;
 mod body;
@@ -18,6 +19,7 @@ mod rows;
 mod sessions;
 pub mod system;
 
+pub use access_log::{AccessLog, AccessLogError};
 pub use audience::Audience;
 pub use body::Id;
 pub(crate) use body::json;

@@ -22,7 +22,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::ApiError,
-    rest::{Id, Problem, SignInState, limits::time},
+    rest::{AccessLog, Id, Problem, SignInState, limits::time},
     sign_in::{Peer, request_signature::check_digest},
 };
 use strongroom_chains::parse_address;
@@ -161,6 +161,7 @@ impl Intake {
             rates.failed(address)?;
         }
         let caller = caller?;
+        AccessLog::attribute(&parts.extensions, &caller);
         rates.take(&caller)?;
         require_right(&caller, operation)?;
         let body = axum::body::to_bytes(body, Limits::default().max_body_bytes).await;

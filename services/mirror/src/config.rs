@@ -61,6 +61,8 @@ pub(crate) struct MirrorConfig {
     /// The format and level of the mirror's diagnostic messages.
     #[serde(default)]
     pub(crate) log: Logging,
+    /// The file to which each HTTP request is appended as a line of JSON, for a SIEM. Default: none.
+    pub(crate) access_log: Option<PathBuf>,
     /// Webhook endpoints, and the origins that endpoints created through the API may use.
     #[serde(default)]
     pub(crate) webhooks: WebhookSettings,
@@ -94,7 +96,8 @@ impl MirrorConfig {
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let mut config: Self = read_toml(path)?;
         let directory = path.parent().unwrap_or(Path::new(""));
-        let optional = config.key.iter_mut().chain(&mut config.token_file);
+        let optional =
+            config.key.iter_mut().chain(&mut config.token_file).chain(&mut config.access_log);
         for path in [&mut config.data, &mut config.passphrase_file].into_iter().chain(optional) {
             *path = directory.join(&*path);
         }

@@ -34,6 +34,10 @@ impl TokenHost for MirrorConfigFile {
         config.service_account
     }
 
+    fn access_log(config: &MirrorConfig) -> Option<&std::path::Path> {
+        config.access_log.as_deref()
+    }
+
     fn directory(config: &MirrorConfig) -> Result<Option<LogDirectory>> {
         DataDirectory::open(&config.data)?.log_directory()
     }

@@ -9,7 +9,7 @@ use strongroom_api::{
     authorization::Authorization,
     connections::Serving,
     failure::ApiError,
-    rest::{Problem, ServerAddress, Shared, operations, system},
+    rest::{AccessLog, Problem, ServerAddress, Shared, operations, system},
     sign_in::{CopiedPasskeys, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
@@ -190,7 +190,7 @@ impl Mirror {
             origin: sign_in.site().origin().to_owned(),
         };
         let application = Application::new(parts, &config.limits);
-        drop(api.routes.send_replace(routes(config, &application, sign_in)));
+        drop(api.routes.send_replace(routes(config, &application, sign_in)?));
         Ok(Self { application, worker, tasks, snapshots })
     }
 }
@@ -228,7 +228,11 @@ async fn project(projections: Projections, bus: Bus) -> anyhow::Error {
 
 /// Returns the API and the approval pages. The console's other pages need the custody server's
 /// nodes and signers, so they redirect there.
-fn routes(config: &MirrorConfig, application: &Application, sign_in: Arc<SignIn>) -> Router {
+fn routes(
+    config: &MirrorConfig,
+    application: &Application,
+    sign_in: Arc<SignIn>,
+) -> Result<Router> {
     const SECTION: &str = "Approvals";
     let server = config.server.trim_end_matches('/').to_owned();
     let origins = [("", server), (SECTION, sign_in.site().origin().to_owned())];
@@ -239,5 +243,6 @@ fn routes(config: &MirrorConfig, application: &Application, sign_in: Arc<SignIn>
     };
     let shared = Shared::new(application.clone(), sign_in, address, &config.limits);
     let graph = site::graph(&shared, &config.limits);
-    site::router(shared, graph, &config.limits)
+    let access_log = AccessLog::open(config.access_log.as_deref(), shared.sign_in.proxies())?;
+    Ok(access_log.record(site::router(shared, graph, &config.limits)))
 }

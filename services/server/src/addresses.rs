@@ -9,7 +9,7 @@ use strongroom_api::{
     config::Config,
     connections::Serving,
     failure::ApiError,
-    rest::{self, Problem, ServerAddress, Shared},
+    rest::{self, AccessLog, Problem, ServerAddress, Shared},
     sign_in::SignIn,
 };
 use strongroom_console::site::{graph, router};
@@ -120,7 +120,8 @@ impl ListeningAddresses {
             ..Shared::new(application, sign_in, address, &config.limits)
         };
         let graph = graph(&shared, &config.limits);
-        let router = |shared| router(shared, graph.clone(), &config.limits);
+        let access_log = AccessLog::open(config.access_log.as_deref(), shared.sign_in.proxies())?;
+        let router = |shared| access_log.record(router(shared, graph.clone(), &config.limits));
         for (section, routes, sign_in) in sections {
             let address = ServerAddress { section, ..shared.address.clone() };
             let shared = Shared { sign_in: Arc::new(sign_in), address, ..shared.clone() };

@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr};
 
-use strongroom_api::{mail::MailError, sign_in::SignInError};
+use strongroom_api::{mail::MailError, rest::AccessLogError, sign_in::SignInError};
 use strongroom_commands::{bus::LoadError, checkpoints::LogRollbackError};
 use strongroom_projections::RunError;
 use strongroom_rpc::NodeConfigError;
@@ -66,6 +66,9 @@ pub enum ServeError {
     /// Authentication can't be set up, for example because an origin is invalid.
     #[error(transparent)]
     SignIn(#[from] SignInError),
+    /// The access log can't be written.
+    #[error(transparent)]
+    AccessLog(#[from] AccessLogError),
     /// A node is misconfigured.
     #[error(transparent)]
     Node(#[from] NodeConfigError),

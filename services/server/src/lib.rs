@@ -56,7 +56,7 @@ use strongroom_api::{
     application::{Application, ApplicationParts, CustodyParts, Host, outbox},
     authorization::{Authorization, AuthorizationConfig},
     config::Config,
-    rest::operations,
+    rest::{AccessLog, operations},
     sign_in::{Clock, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
@@ -146,6 +146,7 @@ impl Server {
         let directory = DataDirectory::open(&config.data)?;
         let (tls, keys) = directory.keys_with_sealer(&sealer)?;
         configuration::check_parts(&config, &tls)?;
+        AccessLog::open(config.access_log.as_deref(), &[])?;
         // A standby waits here until it acquires the log. The configuration was validated above, so
         // that mistakes surface now rather than at failover.
         let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));

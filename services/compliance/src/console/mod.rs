@@ -30,7 +30,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::ApiError,
-    rest::{Problem, SignInState, limits::time, signing_in, system::protect},
+    rest::{AccessLog, Problem, SignInState, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
 use strongroom_console::{
@@ -221,6 +221,7 @@ async fn authenticate(
         let is_own = [Method::GET, Method::HEAD].contains(&parts.method)
             || sign_in.site().require_own_page(&parts.headers, &current.secret).is_ok();
         if is_own {
+            AccessLog::attribute(&parts.extensions, &caller);
             parts.extensions.insert(current);
             parts.extensions.insert(caller);
         }

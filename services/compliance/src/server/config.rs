@@ -90,6 +90,8 @@ pub(crate) struct Config {
     /// The format and filter of the process log.
     #[serde(default)]
     pub(super) log: Logging,
+    /// The file to which each HTTP request is appended as a line of JSON, for a SIEM. Default: none.
+    pub(super) access_log: Option<PathBuf>,
 }
 
 /// A `[[service]]` table: an external screening service, reached through an HTTP adapter that you
@@ -118,7 +120,12 @@ impl Config {
         let travel = travel.map(|travel| [&mut travel.certificate, &mut travel.key]);
         let own = [&mut config.data, &mut config.key, &mut config.passphrase_file];
         let tokens = config.services.iter_mut().filter_map(|service| service.token_file.as_mut());
-        for path in own.into_iter().chain(travel.into_iter().flatten()).chain(tokens) {
+        for path in own
+            .into_iter()
+            .chain(travel.into_iter().flatten())
+            .chain(tokens)
+            .chain(&mut config.access_log)
+        {
             *path = directory.join(&*path);
         }
         if let Some(LogLocation::Sqlite(file)) =

@@ -87,12 +87,14 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
         travel_tasks = Some(tasks.clone());
         serving.spawn(travel::serve(listener, service, tasks, stopping.clone()));
     }
+    let proxies = sign_in_state.sign_in.proxies();
+    let access_log = strongroom_api::rest::AccessLog::open(config.access_log.as_deref(), proxies)?;
     let intake = Intake { sign_in_state, custody, store, new_names, travel_tasks };
     let address = config.console.listen;
     let listener = listen(address).await?;
     tracing::info!(%address, "serving the console for compliance officers");
     serving.spawn(async move {
-        site::serve(listener, site, intake, stopping).await;
+        site::serve(listener, site, intake, access_log, stopping).await;
         Ok(())
     });
     let handle = worker.handle();

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use strongroom_api::{
     config::{Limits, SignInConfig},
     connections::Serving,
-    rest::{RateLimits, SignInState},
+    rest::{AccessLog, RateLimits, SignInState},
     sign_in::{GovernanceView, SignIn, SignInParts},
 };
 use strongroom_credentials::ServiceKind;
@@ -96,10 +96,11 @@ pub(crate) async fn serve(
     listener: TcpListener,
     site: Site,
     intake: Intake,
+    access_log: AccessLog,
     stop: watch::Receiver<bool>,
 ) {
     let proxies = site.sign_in_state.sign_in.proxies().to_vec();
-    let (_routes, router) = watch::channel(router(site).merge(intake.router()));
+    let (_routes, router) = watch::channel(access_log.record(router(site).merge(intake.router())));
     let serving = Serving { listener, router, proxies, limits: Limits::default(), tls: None };
     serving.run(stop).await;
 }

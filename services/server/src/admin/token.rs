@@ -23,6 +23,10 @@ impl TokenHost for ServerConfigFile {
         None
     }
 
+    fn access_log(config: &Config) -> Option<&std::path::Path> {
+        config.access_log.as_deref()
+    }
+
     fn directory(config: &Config) -> Result<Option<LogDirectory>> {
         read_directory(config).map(Some)
     }

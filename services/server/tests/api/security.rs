@@ -132,3 +132,32 @@ async fn signers_show_whether_their_build_is_admitted() {
     assert!(server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
     server.stop().await;
 }
+
+#[tokio::test]
+async fn the_access_log_names_callers_but_nothing_that_they_wrote() {
+    let home = ServerHome::new();
+    let file = home.path("access.jsonl");
+    let officer = home.token_as(strongroom_domain::governance::Role::Officer);
+    let server = home.serve_with("access_log = 'access.jsonl'").await;
+    server.get(&officer, &format!("/wallets/{}?q=Aurora", home.wallet)).await;
+    // Rotation needs no signal.
+    let rotated = home.path("access.jsonl.1");
+    std::fs::rename(&file, &rotated).unwrap();
+    server.get(&officer, "/wallets/Aurora").await;
+    for _ in 0..3 {
+        assert_eq!(server.get("guess", "/me").await.status, 401);
+    }
+    server.stop().await;
+
+    let text = [rotated, file].map(|file| std::fs::read_to_string(file).unwrap()).concat();
+    assert!(!text.contains("Aurora") && !text.contains(officer.trim()), "{text}");
+    let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let find = |field: &str, value: Value| {
+        lines.iter().find(|line| line[field] == value).unwrap_or_else(|| panic!("{value}: {text}"))
+    };
+    let read = find("ids", json!([home.wallet]));
+    assert_eq!(read["route"], "/api/v1/wallets/{id}");
+    assert_eq!((&read["status"], &read["ip"]), (&json!(200), &json!("127.0.0.1")));
+    assert!(officer.contains(read["token"].as_str().unwrap()), "{read}");
+    assert_eq!(find("status", json!(401))["count"], 3);
+}

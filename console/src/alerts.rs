@@ -5,8 +5,7 @@
 
 use askama::Template;
 use serde_json::Value;
-use strongroom_api::{application::views::Alert, rest::encoded, sign_in::AuthenticationMonitor};
-use strongroom_commands::worker::Job as _;
+use strongroom_api::{access::AUTHENTICATION_JOB, application::views::Alert, rest::encoded};
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
     UserId, WalletId, labels::LabelTarget, max_balance_of, policy::format_amount,
@@ -134,12 +133,12 @@ fn owner(context: &PageContext, alert: &Alert) -> String {
 }
 
 fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {
-    alert.job == AuthenticationMonitor::NAME && context.may("acknowledge_alert")
+    alert.job == AUTHENTICATION_JOB && context.may("acknowledge_alert")
 }
 
 fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
     let mut actions = Vec::new();
-    if alert.job == AuthenticationMonitor::NAME
+    if alert.job == AUTHENTICATION_JOB
         && let Some(token) = alert.subject.strip_prefix("token ")
     {
         let url = format!("/security#revoke-{}", encoded(token));
@@ -149,7 +148,7 @@ fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
         actions.extend(context.state(|state| object_actions(state, alert, id)));
     }
     actions.retain(|action| context.may(action.needs));
-    if actions.is_empty() || alert.job == AuthenticationMonitor::NAME {
+    if actions.is_empty() || alert.job == AUTHENTICATION_JOB {
         let pages =
             JOB_PAGES.iter().filter(|(job, _, url)| *job == alert.job && context.may_open(url));
         actions.extend(pages.map(|(_, label, url)| action(label, (*url).to_owned(), "")));

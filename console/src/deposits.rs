@@ -107,10 +107,10 @@ mod tests {
     #[test]
     fn the_first_line_counts_held_deposits() {
         for (held, others, response) in [
-            (0, 0, "<h1>No deposits are pending.</h1>"),
-            (1, 0, "<h1><b>Compliance must review 1 deposit.</b></h1>"),
-            (1, 3, "<h1><b>Compliance must review 1 deposit.</b> 3 others are pending.</h1>"),
-            (0, 1, "<h1><b>1 deposit</b> is pending.</h1>"),
+            (0, 0, ">No deposits are pending.</p>"),
+            (1, 0, "><b>Compliance must review 1 deposit.</b></p>"),
+            (1, 3, "><b>Compliance must review 1 deposit.</b> 3 others are pending.</p>"),
+            (0, 1, "><b>1 deposit</b> is pending.</p>"),
         ] {
             let page = PendingDeposits { held, others, ..PendingDeposits::default() };
             let page = markup(&page).0;

@@ -20,6 +20,9 @@ use utoipa::ToSchema;
 /// For how many days authentication events are kept.
 pub const AUTHENTICATION_RETENTION_DAYS: u64 = 90;
 
+/// The name of the job that raises the alerts about failed authentications.
+pub const AUTHENTICATION_JOB: &str = "authentication";
+
 /// The prefix of the state's keys. Each continues with an hour, such as `2026-01-31T12`.
 const HOUR_PREFIX: &str = "authentication/";
 const STATUS_KEY: &str = "authentication-status";

@@ -14,8 +14,8 @@ pub use credentials::{
     Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, Session, SignedIn, Users,
 };
 pub use events::{
-    AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog,
-    CredentialUse, MonitorItem, Threat,
+    AUTHENTICATION_JOB, AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent,
+    AuthenticationEventKind, AuthenticationLog, CredentialUse, MonitorItem, Threat,
 };
 pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;

@@ -85,7 +85,7 @@ struct CreateApiToken {
     ip_ranges: Vec<String>,
     /// The clients to whose data the token is limited. Default: all clients.
     #[serde(default)]
-    #[schema(value_type = Vec<uuid::Uuid>)]
+    #[schema(value_type = Vec<uuid::Uuid>, example = json!(["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]))]
     clients: BTreeSet<ClientId>,
     /// The number of days after which the token expires: 1 to 365.
     days: u64,
@@ -110,7 +110,7 @@ pub struct ApiTokenView {
     #[schema(example = json!(["10.20.4.0/24"]))]
     pub ip_ranges: Vec<String>,
     /// The clients to whose data it is limited. Null: all clients.
-    #[schema(value_type = Option<Vec<uuid::Uuid>>)]
+    #[schema(value_type = Option<Vec<uuid::Uuid>>, example = json!(["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]))]
     pub clients: Option<BTreeSet<ClientId>>,
     /// When it was created.
     #[schema(value_type = String, format = DateTime)]

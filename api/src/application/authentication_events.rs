@@ -1,7 +1,6 @@
 //! The authentication log, and the acknowledgment of its alerts.
 
 use serde::Deserialize;
-use strongroom_commands::worker::Job as _;
 use strongroom_domain::{Date, governance::Role};
 use utoipa::IntoParams;
 use uuid::Uuid;
@@ -11,9 +10,8 @@ use super::{
     operation::{get_with_query, post_without_body},
     views,
 };
-use crate::{
-    access::{AuthenticationEvent, AuthenticationEventKind, AuthenticationLog},
-    sign_in::AuthenticationMonitor,
+use crate::access::{
+    AUTHENTICATION_JOB, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog,
 };
 
 /// Declares the operations of this module.
@@ -71,7 +69,7 @@ impl Application {
         let alert = alerts.into_iter().find(|alert| alert.id == id);
         let alert =
             alert.ok_or_else(|| ApiError::NotFound { what: "open alert", id: id.to_string() })?;
-        if alert.job != AuthenticationMonitor::NAME {
+        if alert.job != AUTHENTICATION_JOB {
             return Err(ApiError::invalid_field("id", "this alert closes when its cause is fixed"));
         }
         let log = self.authentication_log()?;

@@ -184,7 +184,7 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
         let is_public = authorization.is_public(operation.name);
         let asks_who_they_are = ["read_me", "ask_graphql"].contains(&operation.name);
         // Users with a session may also manage that session and their credentials.
-        let own_endings = ["session", "sessions", "passkey", "up", "codes"];
+        let own_endings = ["session", "sessions", "passkey", "up", "codes", "own_api_token"];
         let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("_{word}")));
         let own = own && !operation.name.contains("offline") || operation.name == "enroll";
         assert_eq!(may, is_public || asks_who_they_are || own, "{}", operation.name);

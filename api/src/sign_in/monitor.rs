@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::SignIn;
 use crate::{
-    access::{MonitorItem, Threat},
+    access::{AUTHENTICATION_JOB, MonitorItem, Threat},
     reasons,
 };
 
@@ -78,7 +78,7 @@ impl AuthenticationMonitor {
 }
 
 impl Job for AuthenticationMonitor {
-    const NAME: &'static str = "authentication";
+    const NAME: &'static str = AUTHENTICATION_JOB;
     type Item = MonitorItem;
     /// When the log was last stored.
     type Scratch = Option<Instant>;

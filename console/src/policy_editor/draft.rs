@@ -204,18 +204,9 @@ impl<'a> Draft<'a> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
-
-    /// Returns a policy with these rules, and prices in US dollars.
-    pub(in crate::policy_editor) fn policy(rules: &Value) -> Policy {
-        let prices = json!({ "key": "00", "currency": "usd", "max_age_s": 60 });
-        from_value(json!({
-            "version": 1, "destinations": [], "rules": rules, "confirmations": { "bitcoin": 6 },
-            "proposal_lifetime_s": 60, "prices": prices,
-        }))
-        .unwrap()
-    }
+    use crate::policy_editor::tests::policy;
 
     fn delays(a: u64, b: u64) -> Policy {
         let rule = |id, seconds| json!({ "id": id, "effect": { "delay": { "seconds": seconds } } });

@@ -217,7 +217,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{destinations::obstacle, policy_editor::draft::tests::policy};
+    use crate::{destinations::obstacle, policy_editor::tests::policy};
 
     const ADDRESS: &str = "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq";
 

@@ -15,6 +15,8 @@ mod form;
 mod review;
 mod rule;
 mod rule_fields;
+#[cfg(test)]
+mod tests;
 
 use askama::Template;
 use serde_json::{Value, json};

@@ -271,7 +271,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::policy_editor::draft::tests::policy;
+    use crate::policy_editor::tests::policy;
 
     const ID: &str = "01900000-0000-7000-8000-000000000001";
 

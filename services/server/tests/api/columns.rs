@@ -25,9 +25,10 @@ const READERS: [&str; 7] = [
 
 /// Keys that these files read from JSON other than rows, and that the OpenAPI document doesn't
 /// name.
-const OTHER_KEYS: [(&str, &str); 6] = [
+const OTHER_KEYS: [(&str, &str); 7] = [
     ("transfers.rs", "members"),
     ("security.rs", "note"),
+    ("stuck.rs", "cause"),
     ("approvals.rs", "transfer"),
     ("freezes.rs", "freezes"),
     ("operation.rs", "description"),
@@ -77,8 +78,11 @@ fn every_column_that_code_reads_exists() {
         let listed = Command::new("git").args(["ls-files", reader]).current_dir(&root).output();
         let files = String::from_utf8(listed.unwrap().stdout).unwrap();
         assert!(!files.is_empty(), "git tracks no file in {reader}");
-        // The API reference reads the OpenAPI document instead of rows.
-        for file in files.lines().filter(|file| *file != "console/src/reference.rs") {
+        // The API reference reads the OpenAPI document instead of rows, and the policy editor forms.
+        let reads_rows = |file: &&str| {
+            *file != "console/src/reference.rs" && !file.starts_with("console/src/policy_editor/")
+        };
+        for file in files.lines().filter(reads_rows) {
             let source = fs::read_to_string(root.join(file)).unwrap();
             for call in accessor.captures_iter(&source) {
                 let name = &source[call.get_group(1).unwrap().range()];

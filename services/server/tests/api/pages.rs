@@ -316,10 +316,11 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
 
     let controls = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/controls");
     let config = format!(
-        "[sign_in]\norigin = \"http://localhost:3008\"\n[controls]\ndirectory = {controls:?}\n"
+        "[sign_in]\norigin = \"http://localhost:3008\"\n[controls]\ndirectory = {controls:?}\n\
+         [webhooks]\nallowed_origins = [\"https://erp.example\"]\n"
     );
     let server = home.serve_with(&config).await;
-    let endpoint = json!({ "url": "https://example.com/hooks", "events": ["approval.updated"] });
+    let endpoint = json!({ "url": "https://erp.example/hooks", "events": ["approval.updated"] });
     let endpoint = server.post(&tokens[1], "/webhook-endpoints", "hooks", &endpoint).await;
     let mut session = Browser::new(&server);
     let reply = session.by_invitation(&invitation).await;

@@ -199,6 +199,7 @@ fn needs_no_key(path: &str) -> bool {
     let parts = ["/preview", "/resend", "/sign-in/", "/enrollment", "/session/", "/passkeys"];
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
         || path.starts_with("/api/v1/webhook-endpoints")
+        || path.ends_with("/acknowledge")
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")
         || path.ends_with("/identity")

@@ -38,8 +38,8 @@ pub enum Credential {
         /// When the user last authenticated with a passkey from their current IP address.
         stepped_up_at: Option<Timestamp>,
     },
-    /// The session of a user who signed in with an invitation or a recovery code. It can only read
-    /// data and register a passkey.
+    /// The session of a user who signed in with an invitation, a recovery code or single sign-on,
+    /// and hasn't presented a passkey. It can only read data. The first two can register a passkey.
     Guest,
     /// A user's API token.
     Token(ApiTokenId),

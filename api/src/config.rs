@@ -65,7 +65,7 @@ pub struct Config {
     /// Authorization settings.
     #[serde(default)]
     pub authorization: crate::authorization::AuthorizationConfig,
-    /// The console's origin and the trusted reverse proxies.
+    /// The console's origin, the trusted reverse proxies and single sign-on.
     #[serde(default)]
     pub sign_in: SignInConfig,
     /// Separate listen addresses for sections of the console.
@@ -136,7 +136,7 @@ pub struct Transparency {
     pub public_reserves: bool,
 }
 
-/// The console's origin and the trusted reverse proxies.
+/// The console's origin, the trusted reverse proxies and single sign-on.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SignInConfig {
@@ -148,6 +148,41 @@ pub struct SignInConfig {
     /// Required if `origin` uses HTTPS, because all callers would otherwise appear to have the
     /// proxy's address. Default: none.
     pub trusted_proxies: Option<Vec<IpNet>>,
+    /// The OpenID Connect provider for single sign-on. Default: none.
+    pub sso: Option<SsoConfig>,
+}
+
+/// Single sign-on with an OpenID Connect provider.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SsoConfig {
+    /// The provider's issuer URL, exactly as its discovery document has it. It must use `https://`,
+    /// or `http://` on this host.
+    pub issuer: String,
+    /// The client ID under which this service is registered with the provider.
+    pub client_id: String,
+    /// The file that contains the client secret. Its mode must be 0600.
+    pub client_secret_file: PathBuf,
+    /// The TOML file that maps the provider's subjects to user IDs, in a table named after the
+    /// issuer. It is read at each sign-in.
+    pub subjects_file: PathBuf,
+    /// A PEM file with the certificates of a private CA, which replace the public CAs for
+    /// connections to the provider. Default: none.
+    pub certificate_file: Option<PathBuf>,
+    /// Whether every console session must begin with single sign-on. API tokens and service
+    /// accounts aren't affected. Default: `false`.
+    #[serde(default)]
+    pub required: bool,
+}
+
+impl SsoConfig {
+    /// Resolves relative paths against `base`.
+    pub fn below(&mut self, base: &Path) {
+        let files = [&mut self.client_secret_file, &mut self.subjects_file];
+        for path in files.into_iter().chain(&mut self.certificate_file) {
+            *path = base.join(&*path);
+        }
+    }
 }
 
 /// Separate listen addresses for sections of the console, so that a firewall can isolate them. A
@@ -423,6 +458,9 @@ impl Config {
         }
         if let Some(mail) = &mut self.mail {
             mail.below(base);
+        }
+        if let Some(sso) = &mut self.sign_in.sso {
+            sso.below(base);
         }
         for node in &mut self.nodes {
             node.below(base);

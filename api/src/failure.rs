@@ -71,6 +71,20 @@ pub enum ApiError {
     /// The invitation is unknown, withdrawn or used. The error never reveals which.
     #[error("this invitation isn't valid, or was used: ask for a new one")]
     InvitationRefused,
+    /// The identity provider didn't authenticate the user, or its response is invalid. Only the
+    /// server's log has the cause.
+    #[error("single sign-on was denied, took too long or was invalid: sign in again")]
+    SsoFailed,
+    /// The identity provider's `subject` belongs to no user. It has only harmless characters.
+    #[error(
+        "your account at the identity provider belongs to no user here: ask the operator to add the subject {subject}"
+    )]
+    SsoSubjectUnknown { subject: String },
+    /// Single sign-on is required, and the user hasn't completed it.
+    #[error(
+        "single sign-on is required: sign in with your own account at the identity provider first"
+    )]
+    SsoRequired,
     /// A service account's request signature was rejected.
     #[error("the request's signature isn't accepted: {0}")]
     RequestSignature(SignatureError),

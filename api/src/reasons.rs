@@ -14,6 +14,10 @@ define_reasons! {
         "this {credential} credential can't use the operation {operation}, whatever its roles";
     route_without_permission() = "this route is unavailable, because it has no permission defined";
     session_read_only() = "this session is read-only", next "Create a passkey to make changes";
+    passkey_missing() =
+        "this requires a passkey, and you have none for this site",
+        next "Open your invitation link to create one";
+    sso_not_configured() = "this service has no single sign-on", next "Sign in with a passkey";
     credential_limited_to_clients() =
         "this credential is restricted to specific clients",
         next "Set `client_id` to one of them";

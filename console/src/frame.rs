@@ -150,11 +150,19 @@ impl PageContext {
     /// Returns `true` if the user may open a page. `url` is its route, with any query or fragment.
     pub(super) fn may_open(&self, url: &str) -> bool {
         let route = url.split(['?', '#']).next().unwrap_or_default();
-        for_route("GET", route).is_some_and(|operation| self.may(operation))
+        for_route("GET", route).is_some_and(|operation| self.may_after_step_up(operation))
     }
 
-    /// Returns `true` if the user may perform `operation`, possibly after a step-up.
+    /// Returns `true` if the page may offer `operation`. A write prompts for a step-up when it is
+    /// sent. A read must be permitted now, because the page then shows its data.
     pub(super) fn may(&self, operation: &str) -> bool {
+        if operation.starts_with("read_") {
+            return self.application.authorization().permits(&self.caller, operation);
+        }
+        self.may_after_step_up(operation)
+    }
+
+    fn may_after_step_up(&self, operation: &str) -> bool {
         let allowed = self.application.authorization().require(&self.caller, operation);
         matches!(allowed, Ok(()) | Err(ApiError::StepUpNeeded))
     }
@@ -391,11 +399,13 @@ const MIRROR_OUTAGE: &str = "This mirror can’t confirm that its copy of the lo
 const MAX_PROBLEM_BYTES: usize = 64 * 1024;
 
 /// A problem document (RFC 9457).
-#[derive(Deserialize, Template)]
+#[derive(Default, Deserialize, Template)]
 #[template(path = "failed.html")]
 struct ProblemText {
     title: String,
     detail: String,
+    #[serde(default)]
+    code: String,
 }
 
 /// Returns `true` if the path's first segment matches a page's, so that an unknown path under
@@ -469,10 +479,13 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     if status == StatusCode::FORBIDDEN && uri.path() == "/" {
         return Redirect::to("/security").into_response();
     }
-    let mut problem = serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| {
-        ProblemText { title: "This page can't be shown".to_owned(), detail: status.to_string() }
-    });
-    if status == StatusCode::FORBIDDEN {
+    let mut problem =
+        serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| ProblemText {
+            title: "This page can't be shown".to_owned(),
+            detail: status.to_string(),
+            ..ProblemText::default()
+        });
+    if status == StatusCode::FORBIDDEN && problem.code != "step_up_needed" {
         "No access".clone_into(&mut problem.title);
     }
     if status == StatusCode::NOT_FOUND && problem.detail.starts_with("there is no route") {
@@ -507,8 +520,11 @@ mod tests {
 
     #[test]
     fn a_problem_is_shown_as_text() {
-        let problem =
-            ProblemText { title: "<b>".to_owned(), detail: "<script>\u{202e}".to_owned() };
+        let problem = ProblemText {
+            title: "<b>".to_owned(),
+            detail: "<script>\u{202e}".to_owned(),
+            ..ProblemText::default()
+        };
         let page = Page::outside(&problem.title, &problem);
         let page = markup(&page).0;
         assert!(page.contains("&lt;script&gt;\u{fffd}"), "{page}");

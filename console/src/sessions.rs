@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::State;
 use strongroom_api::{
-    access::Session,
+    access::{Method, Session},
     rest::{Problem, Shared},
 };
 

@@ -5,7 +5,7 @@ use axum::extract::State;
 use strongroom_api::{
     access::Method,
     rest::{Problem, Shared},
-    sign_in::CurrentSession,
+    sign_in::{CurrentSession, SsoMode},
 };
 use strongroom_domain::{approval_key::ApprovalKey, governance::Role};
 
@@ -20,10 +20,13 @@ use crate::{
 pub struct SignIn {
     /// The path on which users land after signing in.
     pub start: &'static str,
+    /// Whether the page offers single sign-on, and passkeys beside it.
+    pub sso: SsoMode,
 }
 
 pub(super) async fn sign_in(State(shared): State<Shared>) -> Page {
-    Page::outside("Sign in", &SignIn { start: address::start(&shared.address) })
+    let start = address::start(&shared.address);
+    Page::outside("Sign in", &SignIn { start, sso: shared.sign_in.sso_mode() })
 }
 
 /// The template of the enrollment page, where an invited user creates their first passkey.

@@ -72,6 +72,7 @@ impl Credentials {
         user: UserId,
         method: Method,
         invitation: Option<Digest>,
+        sso_at: Option<Timestamp>,
         address: IpAddr,
         now: Timestamp,
     ) -> SignedIn {
@@ -80,6 +81,7 @@ impl Credentials {
             user,
             method,
             invitation,
+            sso_at,
             address,
             began_at: now,
             seen_at: now,
@@ -209,6 +211,8 @@ pub enum Method {
     RecoveryCode,
     /// With an invitation. The session can only read data and enroll the user's first passkey.
     Invitation,
+    /// With single sign-on. The session can only read data.
+    Sso,
 }
 
 /// A browser session, without its secret.
@@ -222,6 +226,9 @@ pub struct Session {
     pub method: Method,
     /// The hash of the invitation that opened the session.
     pub invitation: Option<Digest>,
+    /// When the identity provider authenticated the user, for this session or the one from which it
+    /// was opened.
+    pub sso_at: Option<Timestamp>,
     /// The IP address from which the user last authenticated.
     pub address: IpAddr,
     /// When the user signed in.
@@ -247,6 +254,7 @@ impl Method {
             Self::Passkey => "passkey",
             Self::RecoveryCode => "recovery_code",
             Self::Invitation => "invitation",
+            Self::Sso => "sso",
         }
     }
 }

@@ -46,6 +46,8 @@ pub enum AuthenticationEventKind {
     RecoveryCodeUsed,
     /// A user signed in with an invitation.
     InvitationUsed,
+    /// A user signed in with single sign-on.
+    SsoUsed,
     /// A user registered a passkey for signing in.
     PasskeyAdded,
     /// A passkey assertion was rejected.
@@ -54,6 +56,8 @@ pub enum AuthenticationEventKind {
     WrongRecoveryCode,
     /// An invitation was rejected.
     WrongInvitation,
+    /// A single sign-on was rejected: it is invalid, or its subject belongs to no active user.
+    SsoRejected,
     /// An API token is malformed, unknown or revoked.
     InvalidToken,
     /// A request's signature is malformed, wrong or replayed.
@@ -78,6 +82,7 @@ impl AuthenticationEventKind {
             Self::WrongPasskey
                 | Self::WrongRecoveryCode
                 | Self::WrongInvitation
+                | Self::SsoRejected
                 | Self::InvalidToken
                 | Self::InvalidSignature
                 | Self::LapsedCredential

@@ -45,7 +45,7 @@ async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
     let users = Users(state);
     let from = "192.0.2.1".parse().unwrap();
     let begin = |credentials: &mut Credentials| {
-        Ok::<_, StateError>(credentials.begin_session(USER, Method::Passkey, None, from, NOW))
+        Ok::<_, StateError>(credentials.begin_session(USER, Method::Passkey, None, None, from, NOW))
     };
     let used = users.change(USER, NOW, begin).await.unwrap().secret;
     let unused = users.change(USER, NOW, begin).await.unwrap().secret;

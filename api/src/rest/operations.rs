@@ -112,6 +112,8 @@ static OTHERS: &[Other] = &[
             ("POST", "/api/v1/sign-in/passkey/finish"),
             ("POST", "/api/v1/sign-in/invitation"),
             ("POST", "/api/v1/sign-in/recovery-code"),
+            ("POST", "/api/v1/sign-in/sso"),
+            ("POST", "/api/v1/sign-in/sso/finish"),
         ],
     ),
     // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,

@@ -81,6 +81,11 @@ impl ProblemDocument {
         }
     }
 
+    fn refused(failure: &ApiError, code: &str, status: StatusCode) -> Self {
+        let document = Self::new(failure, &format!("refused/{code}"), "Refused by a rule", status);
+        Self { code: code.to_owned(), ..document }
+    }
+
     fn with_reason(self, reason: views::Reason) -> Self {
         Self {
             detail: reason.message,
@@ -116,10 +121,7 @@ impl ProblemDocument {
     pub fn from_failure(failure: &ApiError) -> Self {
         use StatusCode as S;
         let new = |kind: &str, title, status: StatusCode| Self::new(failure, kind, title, status);
-        let with_code = |code: &str, status| Self {
-            code: code.to_owned(),
-            ..new(&format!("refused/{code}"), "Refused by a rule", status)
-        };
+        let with_code = |code: &str, status| Self::refused(failure, code, status);
         let refused = |Refusal { code, reason }: &Refusal| {
             let reason = views::Reason::new(&ReasonRenderer::default(), reason);
             with_code(code.id(), refusal_status(*code)).with_reason(reason)
@@ -159,6 +161,9 @@ impl ProblemDocument {
             ApiError::InvitationRefused => {
                 new("invitation-refused", "Invalid invitation", S::FORBIDDEN)
             }
+            ApiError::SsoFailed => new("sso-failed", "Single sign-on failed", S::UNAUTHORIZED),
+            ApiError::SsoSubjectUnknown { .. } => new("sso-unknown", "Unknown user", S::FORBIDDEN),
+            ApiError::SsoRequired => new("sso-required", "Single sign-on required", S::FORBIDDEN),
             ApiError::RequestSignature(_) => {
                 new("request-signature-invalid", "Invalid signature", S::UNAUTHORIZED)
             }

@@ -1,10 +1,12 @@
 //! Signing in and out, enrollment, sessions, passkeys and recovery codes. Only the cookie contains
 //! a session's secret.
 
+use std::collections::BTreeSet;
+
 use axum::{
     Json,
     extract::{FromRef, Path, Request, State},
-    http::{StatusCode, header::SET_COOKIE},
+    http::{HeaderMap, StatusCode, header::SET_COOKIE},
     response::{AppendHeaders, IntoResponse as _, Response},
 };
 use serde::{Deserialize, Serialize};
@@ -13,11 +15,15 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
-use super::{Problem, SignInState, json};
+use super::{AccessLog, Problem, SignInState, json};
 use crate::{
-    access::{IDLE_S, MAX_S, Session, SignedIn},
+    access::{IDLE_S, MAX_S, Method, Session, SignedIn},
+    caller::{Caller, Credential},
     failure::ApiError,
-    sign_in::{CurrentSession, NewPasskeyQuestion, PasskeyQuestion, Peer, csrf_token},
+    sign_in::{
+        CurrentSession, NewPasskeyQuestion, PasskeyQuestion, Peer, SsoRedirect, SsoResponse,
+        csrf_token,
+    },
 };
 
 /// Returns the routes for signing in and out, and for managing a user's own sessions and passkeys.
@@ -33,6 +39,8 @@ where
         .routes(routes!(finish_passkey))
         .routes(routes!(sign_in_by_invitation))
         .routes(routes!(sign_in_by_recovery_code))
+        .routes(routes!(begin_sso))
+        .routes(routes!(finish_sso))
         .routes(routes!(session, sign_out))
         .routes(routes!(begin_step_up))
         .routes(routes!(finish_step_up))
@@ -50,7 +58,7 @@ struct SessionView {
     session: String,
     /// The user who signed in.
     user: String,
-    /// How the user signed in: `passkey`, `recovery_code` or `invitation`.
+    /// How the user signed in: `passkey`, `recovery_code`, `invitation` or `sso`.
     method: &'static str,
     /// The CSRF token, which state-changing requests must send in the `X-CSRF-Token` header. It is
     /// present only for the caller's current session.
@@ -168,16 +176,20 @@ impl SignInState {
         (StatusCode::NO_CONTENT, AppendHeaders([(SET_COOKIE, cookie)])).into_response()
     }
 
-    /// Parses the JSON body of an unauthenticated request. Cross-site requests are rejected, which
-    /// prevents login CSRF. The request counts as a failure before its outcome is known, so that
-    /// parallel guesses are limited too.
+    /// Rejects an unauthenticated request that is cross-site, which prevents login CSRF. The request
+    /// counts as a failure before its outcome is known, so that parallel guesses are limited too.
+    fn admit_unauthenticated(&self, from: Peer, headers: &HeaderMap) -> Result<(), ApiError> {
+        self.sign_in.site().require_not_foreign(headers)?;
+        self.rates.failed(from.0)
+    }
+
+    /// Admits an unauthenticated request, and parses its JSON body.
     async fn read_unauthenticated<T: serde::de::DeserializeOwned>(
         &self,
         from: Peer,
         request: Request,
     ) -> Result<T, Problem> {
-        self.sign_in.site().require_not_foreign(request.headers())?;
-        self.rates.failed(from.0)?;
+        self.admit_unauthenticated(from, request.headers())?;
         json(request).await
     }
 }
@@ -223,12 +235,13 @@ async fn finish_passkey(
 async fn sign_in_by_invitation(
     State(sign_in_state): State<SignInState>,
     from: Peer,
+    headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
     let InvitationSignIn { invitation } = sign_in_state.read_unauthenticated(from, request).await?;
     let invitation = SecretText::new(invitation);
-    Ok(sign_in_state
-        .session_response(&sign_in_state.sign_in.by_invitation(invitation.expose(), from.0).await?))
+    let signed_in = sign_in_state.sign_in.by_invitation(invitation.expose(), &headers, from.0);
+    Ok(sign_in_state.session_response(&signed_in.await?))
 }
 
 /// Signs in with a recovery code.
@@ -240,13 +253,53 @@ async fn sign_in_by_invitation(
 async fn sign_in_by_recovery_code(
     State(sign_in_state): State<SignInState>,
     from: Peer,
+    headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
     let RecoveryCodeSignIn { name, recovery_code } =
         sign_in_state.read_unauthenticated(from, request).await?;
     Ok(sign_in_state.session_response(
-        &sign_in_state.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?,
+        &sign_in_state.sign_in.by_recovery_code(&name, &recovery_code, &headers, from.0).await?,
     ))
+}
+
+/// Begins a single sign-on.
+#[utoipa::path(post, path = "/api/v1/sign-in/sso", tag = "sign-in", security(()),
+    responses((status = 200, description = "Where to send the browser.", body = SsoRedirect)))]
+async fn begin_sso(
+    State(sign_in_state): State<SignInState>,
+    from: Peer,
+    headers: HeaderMap,
+) -> Result<Json<SsoRedirect>, Problem> {
+    sign_in_state.admit_unauthenticated(from, &headers)?;
+    Ok(Json(sign_in_state.sign_in.begin_sso().await?))
+}
+
+/// Signs in with the identity provider's response.
+///
+/// Such a session can only read until the user steps up with a passkey.
+#[utoipa::path(post, path = "/api/v1/sign-in/sso/finish", tag = "sign-in", security(()),
+    request_body = SsoResponse,
+    responses((status = 200, description = "The new session.", body = SessionView)))]
+async fn finish_sso(
+    State(sign_in_state): State<SignInState>,
+    from: Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    let extensions = request.extensions().clone();
+    let response = sign_in_state.read_unauthenticated(from, request).await?;
+    let signed_in = sign_in_state.sign_in.finish_sso(response, from.0).await?;
+    // A SIEM can then match this sign-in with the provider's own log.
+    let caller = Caller {
+        user: signed_in.session.user,
+        roles: BTreeSet::new(),
+        suspended_roles: None,
+        clients: None,
+        via: Credential::Guest,
+        at: signed_in.session.began_at,
+    };
+    AccessLog::attribute(&extensions, &caller);
+    Ok(sign_in_state.session_response(&signed_in))
 }
 
 /// Returns the caller's session.
@@ -308,6 +361,12 @@ async fn sessions(
     Ok(Json(SessionList { data }))
 }
 
+/// Keeps a compromised identity provider from signing users out, such as an officer who is about to
+/// freeze.
+fn require_more_than_sso(current: &CurrentSession) -> Result<(), ApiError> {
+    if current.session.method == Method::Sso { Err(ApiError::StepUpNeeded) } else { Ok(()) }
+}
+
 /// Ends all sessions of the caller.
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "sign-in",
     responses((status = 204, description = "All sessions have ended.")))]
@@ -315,6 +374,7 @@ async fn sign_out_everywhere(
     State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
+    require_more_than_sso(&current)?;
     let user = current.session.user;
     let ended = sign_in_state.sign_in.end_sessions(user, |_| true).await?;
     tracing::info!(%user, ended, "signed out everywhere");
@@ -330,6 +390,7 @@ async fn end_session(
     current: CurrentSession,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
+    require_more_than_sso(&current)?;
     let user = current.session.user;
     let ended = sign_in_state.sign_in.end_sessions(user, |session| session.id == id).await?;
     if ended > 0 {

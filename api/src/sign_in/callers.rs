@@ -124,7 +124,7 @@ impl SignIn {
         let Some(mut session) = session else { return Ok(None) };
         let Some(roles) = self.governance.roles(session.user) else { return Ok(None) };
         let standing = self.governance.standing(session.user, session.began_at);
-        if standing.predates_suspension || standing.is_revoked {
+        if standing.predates_suspension || standing.is_revoked || !self.sso_admits(&session, now) {
             return Ok(None);
         }
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);
@@ -137,7 +137,7 @@ impl SignIn {
         }
         let via = match session.method {
             Method::Passkey => Credential::Session { stepped_up_at: session.stepped_up_at },
-            Method::RecoveryCode | Method::Invitation => Credential::Guest,
+            Method::RecoveryCode | Method::Invitation | Method::Sso => Credential::Guest,
         };
         let caller = Caller {
             user: session.user,

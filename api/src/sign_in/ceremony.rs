@@ -1,5 +1,5 @@
-//! WebAuthn ceremonies that await the browser's response. They are unrelated to the key ceremonies
-//! of signers.
+//! WebAuthn ceremonies and single sign-ons that await the browser's response. They are unrelated to
+//! the key ceremonies of signers.
 //!
 //! The state of a ceremony is encrypted and handed to the browser, which sends it back.
 //! Unauthenticated callers therefore can't exhaust the server's memory or evict other users'
@@ -15,7 +15,7 @@ use webauthn_rs::prelude::{
     CreationChallengeResponse, PasskeyAuthentication, PasskeyRegistration, RequestChallengeResponse,
 };
 
-use super::SignIn;
+use super::{SignIn, provider::AuthorizationRequest};
 use crate::failure::ApiError;
 
 /// How long a user has to complete a ceremony, in seconds.
@@ -62,6 +62,8 @@ pub(super) enum Ceremony {
     Prove { user: UserId, state: PasskeyAuthentication },
     /// A signed-in user registers an additional passkey.
     AddPasskey { user: UserId, state: PasskeyRegistration },
+    /// A user authenticates at the identity provider.
+    Sso(AuthorizationRequest),
 }
 
 /// A ceremony that is in progress.
@@ -78,7 +80,7 @@ impl SignIn {
         let until = self.now().plus_seconds(OPEN_S);
         let open = OpenCeremony { id: Uuid::new_v4(), until, ceremony };
         let mut json = serde_json::to_vec(&open).map_err(|error| {
-            ApiError::Corrupt(format!("failed to serialize a WebAuthn ceremony: {error}"))
+            ApiError::Corrupt(format!("failed to serialize a ceremony: {error}"))
         })?;
         json.resize(json.len().next_multiple_of(BLOCK_BYTES), b' ');
         let sealed = self.sealer.seal(CONTEXT, &json).map_err(StateError::from)?;

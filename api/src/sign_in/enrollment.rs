@@ -4,6 +4,7 @@
 
 use std::net::IpAddr;
 
+use axum::http::HeaderMap;
 use strongroom_credentials::Invitation;
 use strongroom_domain::{Digest, Timestamp, UserId};
 use strongroom_service::state::StateError;
@@ -15,6 +16,7 @@ use super::{
     ceremony::{Ceremony, Invited},
     entry::normalized_name,
     recovery_code,
+    sso::Admission,
 };
 use crate::access::{
     Account, AuthenticationEventKind as Kind, Credentials, Method, SignedIn, Users,
@@ -42,8 +44,14 @@ fn require_name(name: &str) -> Result<(), ApiError> {
 
 impl SignIn {
     /// Starts a session in which the invited user can only read data and register their passkey.
-    pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, ApiError> {
-        let signed_in = self.redeem_invitation(text, from).await;
+    pub async fn by_invitation(
+        &self,
+        text: &str,
+        headers: &HeaderMap,
+        from: IpAddr,
+    ) -> Result<SignedIn, ApiError> {
+        let admission = self.admission(headers, from).await?;
+        let signed_in = self.redeem_invitation(text, admission, from).await;
         match &signed_in {
             Ok(signed_in) => self.record(Kind::InvitationUsed, Some(signed_in.session.user), from),
             Err(ApiError::InvitationRefused) => self.record(Kind::WrongInvitation, None, from),
@@ -52,16 +60,24 @@ impl SignIn {
         signed_in
     }
 
-    async fn redeem_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, ApiError> {
+    async fn redeem_invitation(
+        &self,
+        text: &str,
+        admission: Admission,
+        from: IpAddr,
+    ) -> Result<SignedIn, ApiError> {
         let invitation = Invitation::read(text.trim()).ok_or(ApiError::InvitationRefused)?;
         let invitation = invitation.hash(self.service);
         let now = self.now();
         let user = self.invited(&invitation)?;
+        let sso_at = admission.sso_at(user)?;
         let begin = |credentials: &mut Credentials| {
             require_unused(credentials, &invitation)?;
             let method = Method::Invitation;
             let invitation = Some(invitation);
-            Ok::<_, ApiError>(credentials.begin_session(user, method, invitation, from, now))
+            Ok::<_, ApiError>(
+                credentials.begin_session(user, method, invitation, sso_at, from, now),
+            )
         };
         let signed_in = self.users.change(user, now, begin).await?;
         tracing::info!(%user, session = %signed_in.session.id, %from, "signed in with an invitation");
@@ -106,7 +122,7 @@ impl SignIn {
         let passkey = self.finish_registration(credential, &state)?;
         let (recovery_codes, hashes) = recovery_code::generate_ten(user);
         let account = Account::new(invited.name.clone(), passkey, hashes);
-        let signed_in = self.enroll(&invited, &account, from).await?;
+        let signed_in = self.enroll(&invited, &account, current.session.sso_at, from).await?;
         self.record(Kind::PasskeyAdded, Some(user), from);
         tracing::info!(%user, %from, "an invited user created their passkey");
         Ok(Enrolled { signed_in, recovery_codes })
@@ -118,6 +134,7 @@ impl SignIn {
         &self,
         invited: &Invited,
         account: &Account,
+        sso_at: Option<Timestamp>,
         from: IpAddr,
     ) -> Result<SignedIn, ApiError> {
         let user = invited.user;
@@ -137,7 +154,8 @@ impl SignIn {
                 }
             }
             credentials.end_sessions(|_| true);
-            let signed_in = credentials.begin_session(user, Method::Passkey, None, from, now);
+            let signed_in =
+                credentials.begin_session(user, Method::Passkey, None, sso_at, from, now);
             changes.push(self.users.0.store(&Users::key(user), loaded.as_ref(), &credentials)?);
             // The write is atomic. If a concurrent request won the race, start over.
             if self.users.0.write(changes).await? {

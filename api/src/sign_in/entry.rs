@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use axum::http::HeaderMap;
 use strongroom_domain::UserId;
 use webauthn_rs::prelude::PublicKeyCredential;
 
@@ -19,6 +20,7 @@ pub(super) fn normalized_name(typed: &str) -> String {
 impl SignIn {
     /// Begins a sign-in, and returns the challenge for the named user's passkeys.
     pub async fn begin_passkey(&self, name: &str) -> Result<PasskeyQuestion, ApiError> {
+        self.require_optional_sso()?;
         let name = normalized_name(name);
         let user = self.user_named(&name).await?;
         let account = self.users.get(user).await?.account.filter(|account| account.name == name);
@@ -34,9 +36,11 @@ impl SignIn {
         credential: &PublicKeyCredential,
         from: IpAddr,
     ) -> Result<SignedIn, ApiError> {
+        // A step-up's ceremony would be valid here too.
+        self.require_optional_sso()?;
         let now = self.now();
         let begin = |user, credentials: &mut Credentials| {
-            Ok(credentials.begin_session(user, Method::Passkey, None, from, now))
+            Ok(credentials.begin_session(user, Method::Passkey, None, None, from, now))
         };
         let signed_in = self.prove(ceremony, credential, from, begin).await?;
         let session = &signed_in.session;
@@ -54,8 +58,10 @@ impl SignIn {
         &self,
         name: &str,
         code: &str,
+        headers: &HeaderMap,
         from: IpAddr,
     ) -> Result<SignedIn, ApiError> {
+        let admission = self.admission(headers, from).await?;
         let name = normalized_name(name);
         let now = self.now();
         let user = self.user_named(&name).await?;
@@ -68,7 +74,8 @@ impl SignIn {
             if !is_right || self.governance.roles(user).is_none() {
                 return Err(ApiError::SignInRefused);
             }
-            Ok(credentials.begin_session(user, Method::RecoveryCode, None, from, now))
+            let sso_at = admission.sso_at(user)?;
+            Ok(credentials.begin_session(user, Method::RecoveryCode, None, sso_at, from, now))
         };
         let signed_in = self.users.change(user, now, begin).await;
         if signed_in.is_ok() {

@@ -1,5 +1,6 @@
-//! Authentication of users and service accounts: invitations, passkeys, recovery codes, sessions,
-//! API tokens and signed requests. Their roles come from the governance configuration.
+//! Authentication of users and service accounts: invitations, passkeys, recovery codes, single
+//! sign-on, sessions, API tokens and signed requests. Their roles come from the governance
+//! configuration.
 
 mod callers;
 mod ceremony;
@@ -9,9 +10,11 @@ mod governance_view;
 mod monitor;
 mod passkey;
 mod peer;
+mod provider;
 mod recovery_code;
 pub mod request_signature;
 mod site;
+mod sso;
 mod step_up;
 
 pub use callers::PresentedToken;
@@ -21,7 +24,9 @@ pub use governance_view::GovernanceView;
 pub use monitor::AuthenticationMonitor;
 pub use passkey::CopiedPasskeys;
 pub use peer::{Peer, is_proxy};
+pub use provider::ProviderError;
 pub use site::{CSRF_HEADER, Site, SiteError, csrf_token};
+pub use sso::{SsoMode, SsoRedirect, SsoResponse};
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -36,6 +41,7 @@ use strongroom_domain::{Timestamp, UserId};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
+use self::provider::Provider;
 use crate::access::{
     ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces, Session,
     Users,
@@ -51,6 +57,9 @@ pub enum SignInError {
     /// The origin or proxy configuration is invalid.
     #[error(transparent)]
     Site(#[from] SiteError),
+    /// The single sign-on configuration is invalid.
+    #[error(transparent)]
+    Sso(#[from] ProviderError),
 }
 
 /// The source of the current time, which tests replace.
@@ -91,6 +100,8 @@ pub struct SignIn {
     nobodys_key: serde_json::Value,
     /// Encrypts the ceremonies that are handed to browsers.
     sealer: Arc<Sealer>,
+    /// The identity provider for single sign-on.
+    provider: Option<Arc<Provider>>,
     proxies: Vec<IpNet>,
     clock: Clock,
 }
@@ -140,6 +151,7 @@ impl SignIn {
             tokens: ApiTokens(state),
             nobodys_key: passkey::nobodys_key(),
             sealer,
+            provider: config.sso.as_ref().map(Provider::new).transpose()?.map(Arc::new),
             proxies,
             clock,
         })
@@ -155,6 +167,7 @@ impl SignIn {
         if site.scheme() == "https" && config.trusted_proxies.is_none() {
             return Err(site.without_proxies().into());
         }
+        config.sso.as_ref().map(Provider::new).transpose()?;
         Ok(site)
     }
 

@@ -138,6 +138,13 @@ impl Site {
         &self.origin_text
     }
 
+    /// Returns the URL of the sign-in page, which is the redirect URI for single sign-on.
+    pub(super) fn sign_in_page(&self) -> Url {
+        let mut url = self.origin.clone();
+        url.set_path("/sign-in");
+        url
+    }
+
     /// Returns the host, and the port unless it is the scheme's default.
     pub fn authority(&self) -> &str {
         self.origin_text.split_once("://").map_or("", |(_, authority)| authority)

@@ -160,6 +160,8 @@ impl SignIn {
             return Err(Refusal::new(ErrorCode::RoleMissing, reasons::session_read_only()).into());
         }
         let credentials = self.users.get(current.session.user).await?;
-        credentials.account.ok_or(ApiError::Unauthenticated)
+        // Single sign-on needs no account.
+        let missing = || Refusal::new(ErrorCode::RoleMissing, reasons::passkey_missing()).into();
+        credentials.account.ok_or_else(missing)
     }
 }

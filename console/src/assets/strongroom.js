@@ -23,12 +23,13 @@ function say(text, kind = "") {
 
 /// Shows an error. The form keeps its input, and resubmitting reuses the idempotency key.
 function complain(error) {
-  if (error.type !== "/problems/unauthenticated") {
+  const cause = { unauthenticated: "You are signed out", sso_required: "This needs your own single sign-on" }[error.code];
+  if (!cause) {
     say(explain(error), "bad");
     return;
   }
   const link = Object.assign(document.createElement("a"), { href: "/sign-in", target: "_blank", textContent: "Sign in in another tab" });
-  say("You are signed out, so nothing was done. ", "bad").append(link, ", then try again here.");
+  say(`${cause}, so nothing was done. `, "bad").append(link, ", then try again here.");
 }
 
 /// Runs `work` instead of submitting the event's form. Further submissions are ignored until it
@@ -60,6 +61,12 @@ function onClick(selector, handle) {
   });
 }
 
+async function stepUp() {
+  const { ceremony, passkey } = await act("POST", "/api/v1/session/step-up");
+  say("Show that it is you: waiting for your passkey …");
+  await act("POST", "/api/v1/session/step-up/finish", { ceremony, credential: await prove(passkey) });
+}
+
 /// Runs `work`. If the server requires a step-up, performs one and runs `work` again.
 async function surely(work) {
   try {
@@ -67,14 +74,38 @@ async function surely(work) {
   } catch (error) {
     if (!(error instanceof Refused) || error.type !== "/problems/step-up-needed") throw error;
   }
-  const { ceremony, passkey } = await act("POST", "/api/v1/session/step-up");
-  say("Show that it is you: waiting for your passkey …");
-  await act("POST", "/api/v1/session/step-up/finish", { ceremony, credential: await prove(passkey) });
+  await stepUp();
   return work();
 }
 
+/// Sends the user to the identity provider, which redirects back to this page. Only this tab can
+/// finish the sign-in, because only its storage has the ceremony.
+function singleSignOn() {
+  const form = $("#sso");
+  if (!form) return;
+  const query = new URLSearchParams(location.search);
+  let isReturning = query.has("state");
+  const begun = (isReturning && JSON.parse(sessionStorage.getItem("sso"))) || {};
+  if (begun.start) $("#start").href = begun.start;
+  on(form, "Signing in …", async () => {
+    if (!isReturning) {
+      const { ceremony, url } = await ask("/api/v1/sign-in/sso");
+      sessionStorage.setItem("sso", JSON.stringify({ ceremony, start: $("#start").href }));
+      location.assign(url);
+      return;
+    }
+    isReturning = false;
+    sessionStorage.removeItem("sso");
+    history.replaceState(null, "", location.pathname);
+    // The provider's error text is never shown, because anyone can put it into a link.
+    await ask("/api/v1/sign-in/sso/finish", { ceremony: begun.ceremony ?? "", state: query.get("state"), code: query.get("code") });
+    location.replace($("#start").href);
+  });
+  if (isReturning) form.requestSubmit();
+}
+
 function signIn() {
-  if (!$("#passkey")) return;
+  if (!$("form#recovery")) return;
   // The page that the user wanted. It must be a local path: `//` and `/\` would redirect to another
   // site.
   const [, to] = /^\?to=(\/(?![/\\]).*)$/.exec(location.search) ?? [];
@@ -93,6 +124,7 @@ function signIn() {
     await addPasskey();
     go();
   });
+  singleSignOn();
 }
 
 /// Moves the invitation from the URL into the form. It is in the fragment, which browsers don't
@@ -152,7 +184,7 @@ function approval() {
       const digest = await checked(form, facts);
       const { vote, proposal, keys } = form.dataset;
       signed ??= await word(digest, JSON.parse(keys));
-      const said = await record(`/api/v1/approvals/${proposal}`, { vote, ...signed }, key);
+      const said = await surely(() => record(`/api/v1/approvals/${proposal}`, { vote, ...signed }, key));
       for (const button of $$("form.vote button")) button.disabled = true;
       showVoted(vote);
       const done = vote === "approve" ? "You approved." : "You rejected it.";
@@ -176,7 +208,7 @@ function bulkApproval() {
       const { proposals, keys } = form.dataset;
       if (!sent.has(form)) sent.set(form, { key: crypto.randomUUID(), signed: await word(digest, JSON.parse(keys)) });
       const { key, signed } = sent.get(form);
-      const { approved, quorums_reached: reached, left_out: leftOut } = await record("/api/v1/approvals/bulk", { proposals: proposals.split(","), ...signed }, key);
+      const { approved, quorums_reached: reached, left_out: leftOut } = await surely(() => record("/api/v1/approvals/bulk", { proposals: proposals.split(","), ...signed }, key));
       for (const control of $$("#choice input, #bulk-approval button")) control.disabled = true;
       const missing = leftOut.map(({ proposal, reason }) => ` Request ${proposal} is left out: ${reason.message}.`).join("");
       const back = Object.assign(document.createElement("a"), { href: "/approvals", textContent: "Back to the list" });
@@ -252,8 +284,12 @@ async function addPasskey() {
   await act("POST", "/api/v1/passkeys/finish", { ceremony, credential: await make(passkey) });
 }
 
-/// Sets up the forms for sign-in passkeys and recovery codes.
+/// Sets up the forms for step-ups, sign-in passkeys and recovery codes.
 function credentials() {
+  on($("#step-up"), "Waiting for your passkey …", async () => {
+    await stepUp();
+    location.reload();
+  });
   on($("#another-passkey"), "Waiting for your device …", async () => {
     await surely(addPasskey);
     say("You can sign in with this passkey now.", "good");
@@ -386,7 +422,7 @@ function scanning() {
   const form = $("#responses");
   const codes = () => [...new Set(form.elements.codes.value.split(/\s+/).filter(Boolean))];
   on(form, "Recording …", async () => {
-    const { offline_session } = await record("/api/v1/offline-sessions", { codes: codes() }, crypto.randomUUID());
+    const { offline_session } = await surely(() => record("/api/v1/offline-sessions", { codes: codes() }, crypto.randomUUID()));
     form.reset();
     say(`Offline session ${offline_session} is recorded. Press Enter at the signer’s host.`, "good");
   });

@@ -173,7 +173,7 @@ fn link(
 
 /// Returns whether an event is an ordinary sign-in.
 pub(super) fn is_routine(event: &AuthenticationEvent) -> bool {
-    event.kind == Kind::SignedIn
+    matches!(event.kind, Kind::SignedIn | Kind::SsoUsed)
 }
 
 /// Describes an event of the authentication log. `tokens` provides the names of API tokens.
@@ -197,6 +197,7 @@ pub(super) fn authentication(
         Kind::SignedIn => ("Signed in", "info", String::new()),
         Kind::RecoveryCodeUsed => ("Signed in with a recovery code", "high", String::new()),
         Kind::InvitationUsed => ("Signed in with an invitation", "medium", String::new()),
+        Kind::SsoUsed => ("Signed in with single sign-on", "info", String::new()),
         Kind::PasskeyAdded => ("Sign-in passkey added", "medium", String::new()),
         Kind::WrongPasskey => ("Failed sign-in", targeted, format!("Wrong passkey for {user}")),
         Kind::WrongRecoveryCode => {
@@ -205,6 +206,7 @@ pub(super) fn authentication(
         Kind::WrongInvitation => {
             ("Failed sign-in", "medium", "Unknown or used invitation".to_owned())
         }
+        Kind::SsoRejected => ("Failed sign-in", targeted, format!("Single sign-on as {user}")),
         Kind::InvalidToken => ("Invalid API token", "medium", "Unknown or revoked".to_owned()),
         Kind::InvalidSignature => {
             ("Invalid request signature", "medium", format!("Signed as {user}"))

@@ -69,7 +69,7 @@ pub(crate) struct MirrorConfig {
     /// Authorization settings.
     #[serde(default)]
     pub(crate) authorization: AuthorizationConfig,
-    /// The mirror's own origin, and the trusted reverse proxies.
+    /// The mirror's own origin, the trusted reverse proxies and single sign-on.
     #[serde(default)]
     pub(crate) sign_in: SignInConfig,
     /// Size limits and rate limits.
@@ -101,6 +101,7 @@ impl MirrorConfig {
         for path in [&mut config.data, &mut config.passphrase_file].into_iter().chain(optional) {
             *path = directory.join(&*path);
         }
+        config.sign_in.sso.iter_mut().for_each(|sso| sso.below(directory));
         for webhook in &mut config.webhooks.endpoints {
             webhook.below(directory);
         }

@@ -179,7 +179,7 @@ pub(crate) fn router(site: Site) -> Router {
         )
         .route("/cases/{id}/files/{document}", get(cases::file))
         .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::respond))
-        .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
+        .route("/sign-in", get(sign_in_page))
         .route("/enroll", get(|| async { Page::outside("Enroll", &Enroll::new(START)) }))
         .route("/static/{name}", get(assets::serve))
         .merge(signing_in)
@@ -189,6 +189,10 @@ pub(crate) fn router(site: Site) -> Router {
         .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
         .layer(middleware::from_fn(finish_pages))
         .with_state(site)
+}
+
+async fn sign_in_page(State(state): State<SignInState>) -> Page {
+    Page::outside("Sign in", &SignIn { start: START, sso: state.sign_in.sso_mode() })
 }
 
 /// Redirects unknown paths to the custody server, because pages link to its console with relative

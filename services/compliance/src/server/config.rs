@@ -134,6 +134,7 @@ impl Config {
             config.private = Some(directory.join(file).display().to_string());
         }
         config.sealing.iter_mut().for_each(|sealing| sealing.below(directory));
+        config.console.sso.iter_mut().for_each(|sso| sso.below(directory));
         config.hsm.iter_mut().for_each(|hsm| hsm.below(directory));
         config.vault.iter_mut().for_each(|vault| vault.below(directory));
         for node in &mut config.nodes {

@@ -6,7 +6,7 @@ use std::{net::SocketAddr, sync::Arc};
 use ipnet::IpNet;
 use serde::Deserialize;
 use strongroom_api::{
-    config::{Limits, SignInConfig},
+    config::{Limits, SignInConfig, SsoConfig},
     connections::Serving,
     rest::{AccessLog, RateLimits, SignInState},
     sign_in::{GovernanceView, SignIn, SignInParts},
@@ -40,11 +40,18 @@ pub(crate) struct ConsoleConfig {
     /// The IP ranges of the reverse proxies whose `X-Forwarded-For` header is trusted. Required if
     /// `origin` uses HTTPS. Default: none.
     trusted_proxies: Option<Vec<IpNet>>,
+    /// The OpenID Connect provider for single sign-on. Default: none.
+    pub(super) sso: Option<SsoConfig>,
 }
 
 impl Default for ConsoleConfig {
     fn default() -> Self {
-        Self { listen: ([127, 0, 0, 1], 8506).into(), origin: None, trusted_proxies: None }
+        Self {
+            listen: ([127, 0, 0, 1], 8506).into(),
+            origin: None,
+            trusted_proxies: None,
+            sso: None,
+        }
     }
 }
 
@@ -70,8 +77,8 @@ pub(super) async fn open(
         // invalidates all invitations.
         has_served: served_mark.try_exists()?,
     };
-    let ConsoleConfig { listen, origin, trusted_proxies } = config.console.clone();
-    let sign_in = SignIn::open(&SignInConfig { origin, trusted_proxies }, listen, parts).await;
+    let ConsoleConfig { listen, origin, trusted_proxies, sso } = config.console.clone();
+    let sign_in = SignIn::open(&SignInConfig { origin, trusted_proxies, sso }, listen, parts).await;
     let sign_in = Arc::new(sign_in.map_err(failed)?);
     // Written after the state is first used, so that a crash during the first start doesn't
     // invalidate the invitations.

@@ -96,7 +96,7 @@ async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
         clock: Arc::new(time),
         has_served: false,
     };
-    let config = SignInConfig { origin: None, trusted_proxies: None };
+    let config = SignInConfig::default();
     let sign_in = Arc::new(SignIn::open(&config, address, parts).await.unwrap());
     has_started.store(true, Ordering::SeqCst);
     SignInState { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }

@@ -23,7 +23,7 @@ pub struct ComplianceServer {
     pub known_as: Value,
     config: PathBuf,
     binaries: Binaries,
-    _process: Process,
+    process: Option<Process>,
 }
 
 /// Runs `strongroom-compliance` and returns its JSON output.
@@ -114,7 +114,18 @@ impl ComplianceServer {
             |lists: &Value| lists["data"].as_array().is_some_and(|items| !items.is_empty());
         desk.auditor().wait("/lists", TIMEOUT, has_it);
         let console = format!("http://localhost:{port}");
-        Self { console, known_as, config, binaries, _process: process }
+        Self { console, known_as, config, binaries, process: Some(process) }
+    }
+
+    /// Adds tables to the configuration, and restarts the server.
+    pub fn restart_with(&mut self, tables: &str) {
+        self.process.take().expect("a running server").stop("TERM");
+        let text = std::fs::read_to_string(&self.config).expect("a configuration");
+        std::fs::write(&self.config, format!("{text}\n{tables}")).expect("a configuration");
+        let directory = self.config.parent().expect("a directory");
+        // The old output would make the new process look ready.
+        std::fs::remove_file(directory.join("strongroom-compliance.log")).expect("its output");
+        self.process = Some(serve(&self.binaries, directory));
     }
 
     /// Makes the second approver a compliance officer, and returns their enrollment link.

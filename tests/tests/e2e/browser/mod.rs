@@ -26,6 +26,7 @@ mod report;
 mod reserves;
 mod review;
 mod security;
+mod sso;
 mod stuck;
 mod users;
 mod withdrawals;

@@ -3,7 +3,9 @@
 
 mod enrollment;
 mod guessing;
+mod identity_provider;
 mod secrets;
 mod service_accounts;
 mod sessions;
+mod sso;
 mod takeover;

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::home::{Browser, ServerHome};
 
 /// A process that is killed when this is dropped.
-struct Served(Child);
+pub(super) struct Served(Child);
 
 impl Drop for Served {
     fn drop(&mut self) {
@@ -22,12 +22,13 @@ impl Drop for Served {
     }
 }
 
-/// Starts the binary with the most verbose logging, and returns its URL.
-async fn serve(home: &ServerHome) -> (Served, String) {
-    let config = home.configured(
-        "[log]\nformat = \"json\"\nfilter = \"debug,strongroom=trace\"\n\
+/// Starts the binary with the most verbose logging, and returns its URL. Its configuration begins
+/// with `more`.
+pub(super) async fn serve(home: &ServerHome, more: &str) -> (Served, String) {
+    let config = home.configured(&format!(
+        "{more}[log]\nformat = \"json\"\nfilter = \"debug,strongroom=trace\"\n\
          [sign_in]\norigin = \"http://localhost:3008\"\n",
-    );
+    ));
     let log = File::create(home.path("server.log")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
     let command = command.args(["run", "--config"]).arg(config).stderr(log);
@@ -72,7 +73,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let of_bob = home.invite("bob");
-    let (server, url) = serve(&home).await;
+    let (server, url) = serve(&home, "").await;
     let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
     let reply = ada.enroll_passkey(&invitation, name).await;
     let enrolled_session = ada.enter(reply);

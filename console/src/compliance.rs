@@ -63,6 +63,8 @@ fn citation(clause: &Clause) -> String {
         Standard::Fips140 => "FIPS 140",
         Standard::Gdpr => "GDPR",
         Standard::Aml => "AML",
+        Standard::Ccss => "CCSS",
+        Standard::Dora => "DORA",
     };
     format!("{standard} {}", clause.clause)
 }

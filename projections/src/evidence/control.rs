@@ -80,11 +80,16 @@ pub enum Standard {
     Gdpr,
     /// Anti-money-laundering regulation.
     Aml,
+    /// The Cryptocurrency Security Standard, with the numbering of version 9.0.
+    Ccss,
+    /// The EU's Digital Operational Resilience Act, and its regulatory technical standards.
+    Dora,
 }
 
 impl Standard {
     /// Every standard, in declaration order.
-    pub const ALL: [Self; 5] = [Self::Soc2, Self::Iso27001, Self::Fips140, Self::Gdpr, Self::Aml];
+    pub const ALL: [Self; 7] =
+        [Self::Soc2, Self::Iso27001, Self::Fips140, Self::Gdpr, Self::Aml, Self::Ccss, Self::Dora];
 
     /// Returns the name used in control files and on the command line.
     pub const fn name(self) -> &'static str {
@@ -94,6 +99,8 @@ impl Standard {
             Self::Fips140 => "fips140",
             Self::Gdpr => "gdpr",
             Self::Aml => "aml",
+            Self::Ccss => "ccss",
+            Self::Dora => "dora",
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::questions::{four_transfers, open_epoch, request};
 use serde_json::Value;
-use std::fs;
+use std::{collections::BTreeSet, fs, sync::LazyLock};
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, SECURITY_OFFICER, signer, transfer},
@@ -15,22 +15,29 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
-    AuditEvidence, Clause, Control, ControlDefect as Defect, EvidenceReport, Period, parse_moment,
-    read_controls,
+    AuditEvidence, Clause, Control, ControlDefect as Defect, EvidenceReport, Period, Standard,
+    parse_moment, read_controls,
 };
 use uuid::Uuid;
 
 const CONTROLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/controls");
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sample-report.html");
 const GUIDE: &str = include_str!("../../../docs/security/evidence.md");
+const MAPPINGS: &str = include_str!("../../../docs/security/ccss-dora.md");
+/// The standards that have a table in [`MAPPINGS`] instead of rows in [`GUIDE`].
+const MAPPED: [Standard; 2] = [Standard::Ccss, Standard::Dora];
 
 const READS: &str = "SELECT position, kind AS subject FROM entries";
 const DELETES: &str = "DELETE FROM entries";
 
-fn controls() -> Vec<Control> {
-    let (controls, errors) = read_controls(None);
-    assert!(errors.is_empty(), "{errors:?}");
-    controls
+/// The standard controls. They are read once, because validating each one creates a database.
+pub(crate) fn controls() -> Vec<Control> {
+    static STANDARD: LazyLock<Vec<Control>> = LazyLock::new(|| {
+        let (controls, errors) = read_controls(None);
+        assert!(errors.is_empty(), "{errors:?}");
+        controls
+    });
+    STANDARD.clone()
 }
 
 fn evidence(ledger: &TestLedger, from: &str, to: &str) -> AuditEvidence {
@@ -121,8 +128,35 @@ fn the_documentation_says_what_each_clause_asks_for() {
     for control in controls() {
         for Clause { standard, clause, checked } in control.clauses {
             let row = format!("| {} {clause} |", standard.name());
-            assert_eq!(GUIDE.contains(&row), checked, "{}: {row}", control.id);
+            let is_expected = checked && !MAPPED.contains(&standard);
+            assert_eq!(GUIDE.contains(&row), is_expected, "{}: {row}", control.id);
         }
+    }
+}
+
+#[test]
+fn the_documented_mappings_are_those_of_each_standards_report() {
+    let evidence = evidence(&four_transfers(), "2026-11-22", "2026-11-23");
+    for standard in MAPPED {
+        let heading = format!("{}\n", standard.name().to_uppercase());
+        let section = MAPPINGS.split("\n## ").find(|section| section.starts_with(&heading));
+        let mut documented = BTreeSet::new();
+        for row in section.unwrap().lines().filter(|line| line.starts_with("| ")) {
+            let cells: Vec<_> = row.split('|').map(str::trim).collect();
+            // Of the code spans, only commands contain spaces.
+            let ids = cells[3].split('`').skip(1).step_by(2).filter(|span| !span.contains(' '));
+            documented.extend(ids.map(|id| (cells[1], id)));
+        }
+        let selected = standard.name().parse().unwrap();
+        let report = evidence.report(controls(), Some(selected), None).unwrap();
+        let mut cited = BTreeSet::new();
+        for control in report.controls.iter().map(|checked| &checked.control) {
+            assert!(control.belongs_to(standard), "{}", control.id);
+            let clauses = control.clauses.iter().filter(|clause| clause.standard == standard);
+            cited.extend(clauses.map(|clause| (clause.clause.as_str(), control.id.as_str())));
+        }
+        assert!(!cited.is_empty());
+        assert_eq!(documented, cited);
     }
 }
 

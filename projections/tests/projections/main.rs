@@ -9,6 +9,7 @@
 
 mod builds;
 mod changes;
+mod controls;
 mod events;
 mod evidence;
 mod follow;

@@ -26,7 +26,7 @@ pub(crate) struct Report {
     /// The day after the period ends (UTC).
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
     to: Timestamp,
-    /// Run only the controls of this standard: soc2, iso27001, fips140, gdpr or aml.
+    /// Run only the controls of this standard: soc2, iso27001, fips140, gdpr, aml, ccss or dora.
     #[arg(long)]
     standard: Option<Standard>,
     /// The directory with the controls that the institution used. Default: the standard controls.

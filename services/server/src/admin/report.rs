@@ -46,7 +46,7 @@ pub(crate) struct ReportExport {
     /// The day after the period ends.
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
     to: Timestamp,
-    /// Include only this standard's controls: soc2, iso27001, fips140, gdpr or aml.
+    /// Include only this standard's controls: soc2, iso27001, fips140, gdpr, aml, ccss or dora.
     #[arg(long)]
     standard: Option<Standard>,
     /// The directory of control definitions. Default: the one in the server's configuration, or else

@@ -76,7 +76,10 @@ fn waiting_routes() -> Router {
 
 fn waiting_metrics() -> String {
     let gauge =
-        |name, value| format!("# TYPE strongroom_{name} gauge\nstrongroom_{name} {value}\n");
-    let behind = standby::entries_behind().map(|entries| gauge("standby_entries_behind", entries));
-    gauge("active", 0) + &behind.unwrap_or_default()
+        |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
+    let help = "Log entries that this standby has yet to apply.";
+    let behind = standby::entries_behind()
+        .map(|entries| gauge("strongroom_standby_entries_behind", help, entries));
+    gauge("strongroom_active", "1 on the active server, 0 on a standby.", 0)
+        + &behind.unwrap_or_default()
 }

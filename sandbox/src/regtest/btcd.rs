@@ -4,17 +4,12 @@
 //! btcd deletes its regtest database at each start, so this module saves the blocks and resubmits
 //! them. As with any node, the mempool is lost on restart.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Mutex;
 
-use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::hashes::Hash as _;
-use bitcoin::{Amount, OutPoint, ScriptBuf};
 use serde_json::{Value, json};
-use strongroom_chains::bitcoin::Destination;
 use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, Network, text};
@@ -24,8 +19,6 @@ use super::{RpcFault, rpc, tool};
 
 const USER: &str = "strongroom";
 const PASSWORD: &str = "regtest-only";
-/// A coinbase can be spent in the 100th block after its own.
-const MATURITY: u64 = 100;
 
 /// A btcd or bchd process, which is killed on drop.
 pub struct Btcd {
@@ -35,8 +28,6 @@ pub struct Btcd {
     rpc_port: u16,
     peer_port: u16,
     faucet: Faucet,
-    /// Spent UTXOs, tracked here because btcd's `gettxout` ignores spends in the mempool.
-    spent: Mutex<BTreeSet<OutPoint>>,
     directory: ScratchDirectory,
 }
 
@@ -56,10 +47,8 @@ impl Btcd {
         let rpc_port = free_port();
         let peer_port = free_port();
         let faucet = Faucet::new(network == CASH);
-        let spent = Mutex::default();
         let process = None;
-        let mut node =
-            Self { network, process, program, rpc_port, peer_port, faucet, spent, directory };
+        let mut node = Self { network, process, program, rpc_port, peer_port, faucet, directory };
         fs::write(node.password_file(), format!("{PASSWORD}\n")).expect("a password file");
         // In a file, because arguments are visible in the process list.
         fs::write(
@@ -93,23 +82,11 @@ impl Btcd {
 
     /// Sends base units together with seven new CashTokens. Works only on bchd.
     pub fn fund_with_tokens(&self, address: &str, value: u64) -> String {
-        self.pay(address, value, |first_input, script| {
+        self.faucet.pay(self, address, value, |first_input, script| {
             // A prefix, the category, a flag for fungible tokens, and their number (CHIP-2022-02).
             let category = first_input.txid.to_byte_array();
             [&[0xef], category.as_slice(), &[0x10, 7], script.as_bytes()].concat().into()
         })
-    }
-
-    /// Pays from the faucet. `lock` builds the output script from the first input and the address's
-    /// script.
-    fn pay(&self, address: &str, value: u64, lock: fn(OutPoint, ScriptBuf) -> ScriptBuf) -> String {
-        let value = Amount::from_sat(value);
-        let to = Destination::parse(self.network.chain(), address).expect("an address").script();
-        // The extra amount pays the fee.
-        let coins = self.coins(value + Amount::from_sat(100_000));
-        let (first_input, _) = coins.first().expect("a coinbase");
-        let payment = self.faucet.pay(&coins, lock(*first_input, to), value).expect("enough coins");
-        text(&self.must("sendrawtransaction", json!([serialize_hex(&payment)])))
     }
 
     fn chain_file(&self) -> PathBuf {
@@ -118,32 +95,6 @@ impl Btcd {
 
     fn settings(&self) -> PathBuf {
         self.directory.path().join("btcd.conf")
-    }
-
-    /// Returns mature, unspent coinbases, oldest first, until their sum reaches `value`.
-    fn coins(&self, value: Amount) -> Vec<(OutPoint, Amount)> {
-        let mut coins = Vec::new();
-        let mut total = Amount::ZERO;
-        let mut height = 1;
-        while total <= value {
-            while height + MATURITY > self.height() + 1 {
-                self.mine(
-                    u32::try_from(height + MATURITY - self.height() - 1).expect("few blocks"),
-                );
-            }
-            let block = self.must("getblock", json!([self.block_hash(height), 1]));
-            let id = text(block.pointer("/tx/0").expect("a coinbase"));
-            let output = self.must("gettxout", json!([id, 0, true]));
-            let coin = OutPoint::new(id.parse().expect("a txid"), 0);
-            let worth = output.get("value").and_then(Value::as_f64);
-            if let Some(worth) = worth.filter(|_| self.spent.lock().unwrap().insert(coin)) {
-                let worth = Amount::from_btc(worth).expect("an amount");
-                coins.push((coin, worth));
-                total += worth;
-            }
-            height += 1;
-        }
-        coins
     }
 }
 
@@ -168,7 +119,7 @@ impl BitcoinRegtest for Btcd {
     }
 
     fn fund(&self, address: &str, value: u64) -> String {
-        self.pay(address, value, |_, script| script)
+        self.faucet.pay(self, address, value, |_, script| script)
     }
 
     fn stop(&mut self) {

@@ -1,23 +1,24 @@
-//! litecoind and bitcoind on regtest. Tests pay from the node's own wallet. It connects to no peer.
+//! litecoind and bitcoind on regtest. They connect to no peer. Tests pay from litecoind's own
+//! wallet, and on bitcoind from the test faucet, because `scripts/install` builds it without one.
 
 use std::path::PathBuf;
 use std::process::Command;
 
+use bitcoin::ScriptBuf;
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
+use uuid::Uuid;
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, LITECOIN, Network, text};
+use super::faucet::{Faucet, MATURITY};
 use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
-
-/// Coinbases can be spent after 100 blocks.
-const MATURITY: u64 = 100;
 
 /// The activation height of MWEB, Litecoin's extension block for confidential payments, if an
 /// MWEB-aware node mined the blocks.
 const MWEB_HEIGHT: u32 = 432;
 
-/// A bitcoind or litecoind process with its own wallet, which is killed on drop.
+/// A bitcoind or litecoind process, which is killed on drop.
 #[derive(Debug)]
 pub struct Core {
     process: Option<Process>,
@@ -25,6 +26,8 @@ pub struct Core {
     network: Network,
     rpc_port: u16,
     settings: Vec<String>,
+    /// Replaces the node's own wallet.
+    faucet: Option<Faucet>,
     directory: ScratchDirectory,
 }
 
@@ -43,14 +46,16 @@ impl Core {
 
     /// Starts bitcoind in a temporary directory, without blocks.
     pub fn bitcoind() -> Self {
-        Self::start(tool("bitcoind"), BITCOIN, &[])
+        Self::start(tool("bitcoind"), BITCOIN, &["-disablewallet"])
     }
 
     fn start(program: PathBuf, network: Network, settings: &[&str]) -> Self {
         let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        let mut node = Self { process: None, program, network, rpc_port, settings, directory };
+        let faucet = (network == BITCOIN).then(|| Faucet::new(false));
+        let mut node =
+            Self { process: None, program, network, rpc_port, settings, faucet, directory };
         node.restart();
         node
     }
@@ -74,8 +79,12 @@ impl Core {
         self.directory.path().join("regtest/.cookie")
     }
 
-    /// Returns a new address of the node's own wallet.
+    /// Returns a new address of the node's own wallet. On bitcoind, no one can spend from it.
     pub fn new_address(&self) -> String {
+        if self.faucet.is_some() {
+            let script = ScriptBuf::new_op_return(Uuid::new_v4().into_bytes());
+            return self.network.address(&script.to_p2wsh());
+        }
         text(&self.must("getnewaddress", json!(["", "bech32"])))
     }
 
@@ -108,7 +117,7 @@ impl Core {
 
     /// Permanently removes a confirmed payment of [`BitcoinRegtest::fund`] from the chain. It
     /// invalidates the payment's block, double-spends the payment's inputs, and mines a longer
-    /// branch with the double spend, whose txid it returns.
+    /// branch with the double spend, whose txid it returns. Works only on litecoind.
     pub fn reorg_away(&self, txid: &str) -> String {
         let payment = self.must("gettransaction", json!([txid]));
         let depth = payment.get("confirmations").and_then(Value::as_u64).expect("a number");
@@ -149,6 +158,16 @@ impl Core {
         }
     }
 
+    /// Returns whether the next block takes the place of one that a reorg has invalidated.
+    fn is_at_fork(&self) -> bool {
+        let height = self.height();
+        let tips = self.must("getchaintips", json!([]));
+        tips.as_array().expect("tips").iter().any(|tip| {
+            let number = |field| tip.get(field).and_then(Value::as_u64).expect("a number");
+            number("branchlen") > 0 && number("height") - number("branchlen") == height
+        })
+    }
+
     fn login(&self) -> Option<String> {
         std::fs::read_to_string(self.cookie_file()).ok()
     }
@@ -178,13 +197,20 @@ impl BitcoinRegtest for Core {
     }
 
     fn mine(&self, blocks: u32) -> Vec<String> {
-        // Uses a new address each time. A block with the same second, parent and coinbase would
-        // have the hash of a block that a reorg has just invalidated.
-        let hashes = self.must("generatetoaddress", json!([blocks, self.new_address()]));
+        // A fork needs a new address. A block with the same second, parent and coinbase would have
+        // the hash of the block that a reorg has just invalidated.
+        let address = match &self.faucet {
+            Some(faucet) if !self.is_at_fork() => self.network.address(&faucet.script()),
+            _ => self.new_address(),
+        };
+        let hashes = self.must("generatetoaddress", json!([blocks, address]));
         hashes.as_array().expect("hashes").iter().map(text).collect()
     }
 
     fn fund(&self, address: &str, value: u64) -> String {
+        if let Some(faucet) = &self.faucet {
+            return faucet.pay(self, address, value, |_, script| script);
+        }
         self.fill_purse(value);
         text(&self.must("sendtoaddress", json!([address, coins_of(value)])))
     }
@@ -217,7 +243,9 @@ impl BitcoinRegtest for Core {
             .args(&self.settings);
         let ready = || self.rpc("getblockcount", json!([])).is_ok();
         self.process = Some(Process::start(command, self.directory.path(), ready));
-        self.prepare_wallet();
+        if self.faucet.is_none() {
+            self.prepare_wallet();
+        }
     }
 
     fn signal(&self, signal: &str) {

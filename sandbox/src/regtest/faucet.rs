@@ -1,7 +1,11 @@
 //! A faucet for nodes without a wallet, which spends the coinbases of a publicly known key. For
 //! regtest only.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
 use bitcoin::absolute::LockTime;
+use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::hashes::{Hash as _, sha256d};
 use bitcoin::key::Keypair;
 use bitcoin::script::PushBytesBuf;
@@ -11,6 +15,13 @@ use bitcoin::transaction::Version;
 use bitcoin::{
     Amount, OutPoint, PublicKey, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness, ecdsa,
 };
+use serde_json::{Value, json};
+use strongroom_chains::bitcoin::Destination;
+
+use super::bitcoin_regtest::{BitcoinRegtest, text};
+
+/// A coinbase can be spent in the 100th block after its own.
+pub(super) const MATURITY: u64 = 100;
 
 /// Far above each node's minimum, and far below the amounts that tests compare.
 const FEE: Amount = Amount::from_sat(20_000);
@@ -18,17 +29,20 @@ const FEE: Amount = Amount::from_sat(20_000);
 /// `SIGHASH_ALL | SIGHASH_FORKID`, as most wallets sign.
 pub const CASH_HASH_TYPE: u8 = 0x41;
 
+#[derive(Debug)]
 pub(super) struct Faucet {
     secp: Secp256k1<All>,
     key: SecretKey,
     /// Bitcoin Cash has no witnesses, and signs with another hash type.
     is_cash: bool,
+    /// Spent UTXOs, tracked here because btcd's `gettxout` ignores spends in the mempool.
+    spent: Mutex<BTreeSet<OutPoint>>,
 }
 
 impl Faucet {
     pub(super) fn new(is_cash: bool) -> Self {
         let key = SecretKey::from_slice(&[0x5a; 32]).expect("a valid key");
-        Self { secp: Secp256k1::new(), key, is_cash }
+        Self { secp: Secp256k1::new(), key, is_cash, spent: Mutex::default() }
     }
 
     fn public_key(&self) -> PublicKey {
@@ -44,9 +58,56 @@ impl Faucet {
         ScriptBuf::new_p2wpkh(&hash)
     }
 
+    /// Pays an address through `node`, and returns the txid. `lock` builds the output script from
+    /// the first input and the address's script.
+    pub(super) fn pay(
+        &self,
+        node: &dyn BitcoinRegtest,
+        address: &str,
+        value: u64,
+        lock: fn(OutPoint, ScriptBuf) -> ScriptBuf,
+    ) -> String {
+        let value = Amount::from_sat(value);
+        let to = Destination::parse(node.network().chain(), address).expect("an address").script();
+        // The extra amount pays the fee.
+        let coins = self.coins(node, value + Amount::from_sat(100_000));
+        let (first_input, _) = coins.first().expect("a coinbase");
+        let payment = self.sign(&coins, lock(*first_input, to), value).expect("enough coins");
+        text(&node.must("sendrawtransaction", json!([serialize_hex(&payment)])))
+    }
+
+    /// Returns the faucet's mature, unspent coinbases, oldest first, until their sum reaches
+    /// `value`.
+    fn coins(&self, node: &dyn BitcoinRegtest, value: Amount) -> Vec<(OutPoint, Amount)> {
+        let own_script = json!(self.script().to_hex_string());
+        let mut coins = Vec::new();
+        let mut total = Amount::ZERO;
+        let mut height = 1;
+        while total <= value {
+            while height + MATURITY > node.height() + 1 {
+                node.mine(
+                    u32::try_from(height + MATURITY - node.height() - 1).expect("few blocks"),
+                );
+            }
+            let block = node.must("getblock", json!([node.block_hash(height), 1]));
+            let id = text(block.pointer("/tx/0").expect("a coinbase"));
+            let output = node.must("gettxout", json!([id, 0, true]));
+            let coin = OutPoint::new(id.parse().expect("a txid"), 0);
+            let is_own = output.pointer("/scriptPubKey/hex") == Some(&own_script);
+            if is_own && self.spent.lock().unwrap().insert(coin) {
+                let worth = output.get("value").and_then(Value::as_f64).expect("a value");
+                let worth = Amount::from_btc(worth).expect("an amount");
+                coins.push((coin, worth));
+                total += worth;
+            }
+            height += 1;
+        }
+        coins
+    }
+
     /// Signs a payment of `value` to `to`. The change, less the fee, goes back to the faucet.
     /// Returns `None` if the coins aren't enough.
-    pub(super) fn pay(
+    fn sign(
         &self,
         coins: &[(OutPoint, Amount)],
         to: ScriptBuf,

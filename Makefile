@@ -8,6 +8,7 @@ help:
 	@echo "     ONESHOT=1                 ... stop after the last step; exits 0 only if every step succeeded"
 	@echo "     LIGHTNING=1               ... with a deposit and a withdrawal over Lightning"
 	@echo "     GETH=1                    ... with geth instead of anvil as the Ethereum node"
+	@echo "     BITCOIND=1                ... with Bitcoin Core instead of btcd as the Bitcoin node"
 	@echo "make sandbox                   start a local deployment to integrate against, and print its URL and API token"
 	@echo "make example                   run the example exchange, which uses the Python SDK, in a sandbox of its own"
 	@echo "make stop                      stop either deployment"
@@ -36,8 +37,9 @@ SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
 quick-start sandbox example stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
-	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,bitcoin)
-	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(SANDBOX) --tour $(if $(LIGHTNING),--lightning) \
+	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,$(if $(BITCOIND),bitcoind,bitcoin))
+	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(if $(BITCOIND),STRONGROOM_BITCOIND=$(CURDIR)/.tools/bitcoin-core/bitcoind) \
+		$(SANDBOX) --tour $(if $(LIGHTNING),--lightning) \
 		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
 
 sandbox:

@@ -252,12 +252,18 @@ impl ServerProcess {
     /// Gives the server a `monitor` address from its next start on. Returns a function that fetches
     /// a path from it, and returns `None` unless the status is 200.
     pub fn monitor(&self) -> impl Fn(&str) -> Option<String> + use<> {
+        let port = self.add_monitor();
+        move |path: &str| request(port, "GET", path, "")
+    }
+
+    /// Like [`Self::monitor`], but returns the loopback port of that address.
+    pub fn add_monitor(&self) -> u16 {
         let port = free_port();
         let path = self.directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
         let text = format!("monitor = \"127.0.0.1:{port}\"\n{text}");
         std::fs::write(&path, text).expect("a configuration");
-        move |path: &str| request(port, "GET", path, "")
+        port
     }
 
     /// Kills the server with SIGKILL.

@@ -102,6 +102,8 @@ mod stuck;
 #[cfg(test)]
 mod tokens;
 #[cfg(test)]
+mod transparency;
+#[cfg(test)]
 mod tron;
 #[cfg(test)]
 mod unsolicited;

@@ -11,11 +11,13 @@ use std::{
 
 use strongroom_sandbox::deployment::Binaries;
 
-use super::{NETWORK, OfflineWallet};
+use super::OfflineWallet;
 
 pub(crate) struct Cosigner {
     data: PathBuf,
     passphrase: PathBuf,
+    /// The BIP 39 mnemonic, as its owner wrote it down.
+    pub(super) mnemonic: String,
 }
 
 impl Cosigner {
@@ -26,7 +28,7 @@ impl Cosigner {
         let passphrase = directory.join(format!("passphrase-{number}"));
         fs::write(&passphrase, "long and never used elsewhere").unwrap();
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
-        let cosigner = Self { data, passphrase };
+        let mut cosigner = Self { data, passphrase, mnemonic: String::new() };
         let arguments =
             [["multisig", "create"].map(OsStr::new).as_slice(), &cosigner.key_arguments()].concat();
         let piped = binaries.signer().args(&arguments).output().unwrap();
@@ -38,6 +40,14 @@ impl Cosigner {
         let mut terminal = Command::new("script");
         let shown = run(terminal.args(["-qec", &line, "/dev/null"]), "\n").unwrap();
         assert!(shown.contains("24  ") && shown.contains("fingerprint "), "no words");
+        let fields: Vec<_> = shown.split_whitespace().collect();
+        let word = |number: u8| {
+            let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_lowercase());
+            let pair =
+                fields.windows(2).rfind(|pair| pair[0] == number.to_string() && is_word(pair[1]));
+            pair.unwrap()[1]
+        };
+        cosigner.mnemonic = (1..=24).map(word).collect::<Vec<_>>().join(" ");
         cosigner
     }
 
@@ -57,7 +67,7 @@ impl Cosigner {
     ) -> Result<String, String> {
         let mut arguments = vec![OsStr::new("sign")];
         arguments.extend(self.key_arguments());
-        arguments.extend(NETWORK.map(OsStr::new));
+        arguments.extend(wallet.network_arguments().map(OsStr::new));
         arguments.extend([OsStr::new("--descriptor"), wallet.descriptor.as_os_str()]);
         arguments.extend([OsStr::new("--psbt"), psbt.as_os_str()]);
         arguments.extend([OsStr::new("--out"), out.as_os_str()]);

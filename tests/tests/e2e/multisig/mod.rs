@@ -1,6 +1,7 @@
 //! Recovering multisig wallets without Strongroom, using only file keys, the tools that hold them,
 //! and a real litecoind that finds the funds, proposes a payment and accepts it. No server runs.
 
+mod bitcoin_core;
 mod cosigner;
 mod withdrawals;
 
@@ -24,13 +25,12 @@ use strongroom_sandbox::{
 use tempfile::TempDir;
 pub(crate) use withdrawals::{PsbtFiles, prove, psbt, sign};
 
-const NETWORK: [&str; 2] = ["--network", "litecoin-regtest"];
-
 /// The amount of each payment.
 const HALF: &str = "0.50000000 LTC\n";
 
 /// A 2-of-3 wallet that exists only as a descriptor and three cosigners' key files.
 struct OfflineWallet {
+    network: Network,
     directory: TempDir,
     binaries: Binaries,
     cosigners: Vec<Cosigner>,
@@ -38,16 +38,20 @@ struct OfflineWallet {
 }
 
 impl OfflineWallet {
-    fn new(script_type: &str) -> Self {
+    fn new(network: Network, script_type: &str) -> Self {
         let directory = TempDir::new().unwrap();
         let binaries = Binaries::built();
         let cosigners: Vec<_> =
             (0..3).map(|number| Cosigner::new(&binaries, directory.path(), number)).collect();
         let descriptor = directory.path().join("descriptor");
-        let wallet = Self { directory, binaries, cosigners, descriptor };
+        let wallet = Self { network, directory, binaries, cosigners, descriptor };
         fs::write(&wallet.descriptor, wallet.print_descriptor(script_type, wallet.keys(), &[]))
             .unwrap();
         wallet
+    }
+
+    fn network_arguments(&self) -> [&str; 2] {
+        ["--network", self.network.name()]
     }
 
     fn keys(&self) -> Vec<String> {
@@ -56,7 +60,7 @@ impl OfflineWallet {
 
     fn print_descriptor(&self, script_type: &str, keys: Vec<String>, more: &[&str]) -> String {
         let mut arguments = vec!["descriptor".to_owned()];
-        arguments.extend(NETWORK.map(str::to_owned));
+        arguments.extend(self.network_arguments().map(str::to_owned));
         arguments.extend(["--script-type", script_type, "--threshold", "2"].map(str::to_owned));
         arguments.extend(keys.into_iter().flat_map(|key| ["--key".to_owned(), key]));
         arguments.extend(more.iter().map(|more| (*more).to_owned()));
@@ -70,7 +74,10 @@ impl OfflineWallet {
     fn address(&self, index: u32) -> String {
         let index = index.to_string();
         let own = ["address", "--descriptor", self.descriptor_file(), "--index", &index];
-        offline(&self.binaries, [own.as_slice(), &NETWORK].concat(), "").unwrap().trim().to_owned()
+        offline(&self.binaries, [own.as_slice(), &self.network_arguments()].concat(), "")
+            .unwrap()
+            .trim()
+            .to_owned()
     }
 
     /// Two cosigners read the payment, confirm the amount, and sign one after the other. Then the
@@ -95,7 +102,7 @@ impl OfflineWallet {
 
     fn combine(&self, psbts: &[&std::path::Path]) -> Result<String, String> {
         let mut arguments = vec!["combine", "--descriptor", self.descriptor_file()];
-        arguments.extend(NETWORK);
+        arguments.extend(self.network_arguments());
         for psbt in psbts {
             arguments.extend(["--psbt", psbt.to_str().unwrap()]);
         }
@@ -116,7 +123,8 @@ fn broadcast(node: &Core, raw: &str, destination: &str) {
     let block = node.mine(1).pop().unwrap();
     let transaction = node.must("getrawtransaction", json!([txid, true, block]));
     let outputs = transaction["vout"].as_array().unwrap().iter();
-    let paid = outputs.filter(|output| output["scriptPubKey"]["addresses"] == json!([destination]));
+    let script = &node.must("validateaddress", json!([destination]))["scriptPubKey"];
+    let paid = outputs.filter(|output| output["scriptPubKey"]["hex"] == *script);
     let amounts: Vec<_> = paid.map(|output| output["value"].as_f64()).collect();
     assert_eq!(amounts, [Some(0.5)]);
 }
@@ -126,7 +134,7 @@ fn broadcast(node: &Core, raw: &str, destination: &str) {
 /// SQLite, so its wallet has the old format, which also accepts descriptors.
 #[test]
 fn litecoinds_own_wallet_watches_and_spends_a_p2wsh_wallet() {
-    let wallet = OfflineWallet::new("p2wsh");
+    let wallet = OfflineWallet::new(Network::LITECOIN_REGTEST, "p2wsh");
     let branches = wallet.print_descriptor("p2wsh", wallet.keys(), &["--branches"]);
     let node = &Core::litecoind();
     node.mine(101);
@@ -171,7 +179,7 @@ fn litecoinds_own_wallet_watches_and_spends_a_p2wsh_wallet() {
 /// address.
 #[test]
 fn a_node_accepts_a_tapscript_signed_by_two_of_three_keys() {
-    let wallet = OfflineWallet::new("p2tr");
+    let wallet = OfflineWallet::new(Network::LITECOIN_REGTEST, "p2tr");
     let node = &Core::litecoind();
     node.mine(101);
     let elsewhere = node.new_address();
@@ -217,11 +225,11 @@ fn as_version_2(psbt: &[u8]) -> Vec<u8> {
 
 /// Proposes a payment of half a coin to an external address, from a UTXO of one coin.
 fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> Bytes {
-    let raw = node.must("gettransaction", json!([txid]))["hex"].as_str().unwrap().to_owned();
+    let raw = node.must("getrawtransaction", json!([txid])).as_str().unwrap().to_owned();
     let whole = Bytes(hex::decode(raw).unwrap());
     let text = fs::read_to_string(&wallet.descriptor).unwrap();
     let descriptor = Descriptor::import(&text).unwrap();
-    let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
+    let chain = Chain::for_network(wallet.network).unwrap();
     let funding: Transaction = encode::deserialize(whole.as_slice()).unwrap();
     let utxo = Sats::from_sat(100_000_000);
     let place = funding.output.iter().position(|output| output.value == utxo).unwrap();
@@ -237,8 +245,8 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         transfer: id.parse().unwrap(),
         account: id.parse().unwrap(),
         wallet: id.parse().unwrap(),
-        network: Network::LITECOIN_REGTEST,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
+        network: wallet.network,
+        asset: wallet.network.native_asset(),
         amount: amount(50_000_000),
         subtract_fee: false,
         destination: elsewhere.parse().unwrap(),

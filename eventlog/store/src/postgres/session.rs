@@ -33,11 +33,13 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Plans are cached while the tables are still small, so these settings force them to use indexes.
 const PLANNER_SETTINGS: &str = "SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off; SET work_mem = '32MB';";
-/// Initializes the sequencer's session. `idle_session_timeout` must equal [`LEASE`]. `commit.rs`
-/// depends on receiving warnings.
-const SEQUENCER: &str = "SET ROLE strongroom_sequencer; SET idle_session_timeout = '10s';
-  SET statement_timeout = 0; SET lock_timeout = 0; SET tcp_keepalives_idle = 5;
-  SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3; SET client_min_messages = warning;";
+/// Makes the database end a session whose client is silent for [`LEASE`]. The TCP settings cover a
+/// network that fails in the middle of a statement or a response, when the session isn't idle.
+const LEASE_SETTINGS: &str = "SET idle_session_timeout = '10s'; SET tcp_user_timeout = '10s';
+  SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3;";
+/// Initializes the sequencer's session. `commit.rs` depends on receiving warnings.
+const SEQUENCER: &str = "SET ROLE strongroom_sequencer; SET statement_timeout = 0;
+  SET lock_timeout = 0; SET client_min_messages = warning;";
 /// Initializes a read-only session, which may stay idle indefinitely regardless of the database's
 /// default.
 pub(crate) const READER: &str =
@@ -53,6 +55,8 @@ could keep the log locked after this process exits";
 
 /// Takes the log's advisory lock. The two keys must match `schema.sql`: "SRlg" in ASCII, and 1.
 const TRY_LOCK: &str = "SELECT pg_try_advisory_lock(1397910631, 1)";
+const HOLDS_LOCK: &str = "SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory'
+  AND classid = 1397910631 AND objid = 1 AND granted AND pid = $1)";
 const UNLOCK: &str = "SELECT pg_advisory_unlock_all()";
 
 /// The address and credentials of a database on one host.
@@ -137,6 +141,14 @@ impl Target {
         Ok(is_primary)
     }
 
+    /// Checks over a new connection whether the session with this process ID holds the log's lock.
+    pub(crate) async fn holds_lock(&self, backend: i32) -> Result<bool, OpenError> {
+        let mut db = self.connect().await?;
+        let holds_lock = sqlx::query_scalar(HOLDS_LOCK).bind(backend).fetch_one(&mut db).await?;
+        db.close().await?;
+        Ok(holds_lock)
+    }
+
     /// Opens and closes a trial session to surface the exact error, where
     /// [`super::connections::Connections`] would report only that no connection is available.
     pub(crate) async fn try_session(&self, session: &'static str) -> Result<(), OpenError> {
@@ -153,6 +165,8 @@ impl Target {
     pub(crate) async fn sequencer(&self) -> Result<PgConnection, OpenError> {
         let mut db = self.connect().await?;
         check_server(&mut db).await?;
+        // Otherwise a partition right after the next statement would leave the log locked for hours.
+        sqlx::raw_sql(LEASE_SETTINGS).execute(&mut db).await?;
         let locked: bool = sqlx::query_scalar(TRY_LOCK).fetch_one(&mut db).await?;
         if !locked {
             return Err(OpenError::Locked { path: PathBuf::from(&self.name) });

@@ -4,14 +4,16 @@
 //!
 //! The session holds a *lease*: the database terminates it after ten idle seconds, so that another
 //! server can take over. An idle session therefore sends pings. A *fencing token* keeps a deposed
-//! writer from appending.
+//! writer from appending. A writer that can't confirm its lease stops, because its server would
+//! otherwise keep serving outdated state beside its successor.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sqlx::postgres::PgConnection;
 use sqlx::{Connection, Row as _};
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::commit::replicated;
 use super::query;
@@ -35,8 +37,7 @@ const MIN_BATCH: usize = 64;
 /// this long for them. The actual sleep can take twice as long.
 const CALLER_PAUSE: Duration = Duration::from_micros(50);
 
-/// How long to wait for the database to respond. If it can't reach us for this long, our lease has
-/// long expired.
+/// How long to wait for a database that is reachable but doesn't respond, as when it has no replica.
 const DATABASE_TIMEOUT: Duration = Duration::from_mins(1);
 
 const APPEND: &str = "SELECT strongroom_log.append($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11,
@@ -59,6 +60,11 @@ enum WriterError {
     )]
     Timeout(#[from] Elapsed),
     #[error(
+        "PostgreSQL hasn't confirmed our lock for ten seconds, so another server may have taken \
+        over, and the last appends may or may not have been stored: check the network"
+    )]
+    LeaseExpired,
+    #[error(
         "another server writes to this log now: the database's head or fencing token differs \
         from ours"
     )]
@@ -67,9 +73,44 @@ enum WriterError {
     Read(#[from] ReadError),
 }
 
+/// Tells a slow statement from a lost session. On the session's own connection, a commit that waits
+/// for a replica looks the same as a network that drops packets.
+struct Lease {
+    target: Target,
+    /// The process ID of the session in the database.
+    backend: i32,
+}
+
+impl Lease {
+    /// Waits for a statement of the session, for as long as the session still holds the lock.
+    async fn guard<T, E: Into<WriterError>>(
+        &self,
+        statement: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, WriterError> {
+        let expired = async { while timeout(LEASE, Box::pin(self.confirmed())).await.is_ok() {} };
+        tokio::select! {
+            biased;
+            result = timeout(DATABASE_TIMEOUT, statement) => result?.map_err(Into::into),
+            () = expired => Err(WriterError::LeaseExpired),
+        }
+    }
+
+    /// Returns once another connection has seen the lock. It sleeps first, so that a statement of
+    /// normal duration opens no connection.
+    async fn confirmed(&self) {
+        loop {
+            sleep(LEASE / 5).await;
+            if matches!(self.target.holds_lock(self.backend).await, Ok(true)) {
+                return;
+            }
+        }
+    }
+}
+
 /// The connection that holds the log's write lock.
 pub(crate) struct WritingSession {
     db: PgConnection,
+    lease: Arc<Lease>,
     /// This session's sequence number. The database rejects batches with an older token, so a
     /// server that has lost the lock can no longer write.
     fencing_token: i64,
@@ -82,24 +123,30 @@ pub(crate) struct WritingSession {
 impl WritingSession {
     /// Takes the write lock and a new fencing token, and verifies the tail of the log.
     pub(crate) async fn open(target: &Target) -> Result<(Self, Tip), OpenError> {
+        let silent = "PostgreSQL didn't commit within a minute: check the network, and whether it \
+            has a replica";
+        let opened = timeout(DATABASE_TIMEOUT, Box::pin(Self::take_over(target))).await;
+        opened.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))?
+    }
+
+    async fn take_over(target: &Target) -> Result<(Self, Tip), OpenError> {
         let mut db = target.sequencer().await?;
+        let backend = sqlx::query_scalar("SELECT pg_backend_pid()").fetch_one(&mut db).await?;
+        let lease = Arc::new(Lease { target: target.clone(), backend });
         // Fence before verifying the tail, so that no earlier session can append afterward. Once
         // the new token has reached a replica, so has everything that earlier sessions committed.
         let taking =
             sqlx::query_scalar("SELECT strongroom_log.take_fencing_token()").fetch_one(&mut db);
-        let taken = timeout(DATABASE_TIMEOUT, replicated(Box::pin(taking))).await;
-        let silent = "PostgreSQL didn't commit within a minute: check whether it has a replica";
-        let fencing_token =
-            taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
+        let fencing_token = replicated(Box::pin(taking)).await?;
         let tip = query::verified_tip(&mut db).await?;
-        Ok((Self { db, fencing_token, last_batch: 0, last_contact: Instant::now() }, tip))
+        Ok((Self { db, lease, fencing_token, last_batch: 0, last_contact: Instant::now() }, tip))
     }
 
     /// Stores batches until the log is closed or an error stops it.
     pub(crate) async fn run(mut self, mut sequencer: Sequencer) {
         match self.store_batches(&mut sequencer).await {
             // Everything is stored, and the session ends even if closing fails.
-            Ok(()) => drop(close(self.db).await),
+            Ok(()) => drop(timeout(LEASE, close(self.db)).await),
             Err(error) => sequencer.stop(error.to_string()),
         }
     }
@@ -115,7 +162,7 @@ impl WritingSession {
             // Check on every iteration: a stream of rejected appends can keep us busy without any
             // database traffic. The ping also detects a session that the database has terminated.
             if self.last_contact.elapsed() >= LEASE / 3 {
-                timeout(DATABASE_TIMEOUT, self.db.ping()).await??;
+                self.lease.guard(self.db.ping()).await?;
                 self.last_contact = Instant::now();
             }
         }
@@ -124,10 +171,11 @@ impl WritingSession {
     /// Forms, stores and acknowledges one batch.
     async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), WriterError> {
         self.take_batch(sequencer);
-        let known_outcomes = timeout(DATABASE_TIMEOUT, self.outcomes(&sequencer.keys())).await??;
+        let lease = Arc::clone(&self.lease);
+        let known_outcomes = lease.guard(self.outcomes(&sequencer.keys())).await?;
         let batch = sequencer.decide(known_outcomes);
         if !batch.is_empty() {
-            if !timeout(DATABASE_TIMEOUT, replicated(Box::pin(self.store(&batch)))).await?? {
+            if !lease.guard(replicated(Box::pin(self.store(&batch)))).await? {
                 return Err(WriterError::Fenced);
             }
             self.last_contact = Instant::now();

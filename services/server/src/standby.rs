@@ -14,9 +14,12 @@ use strongroom_commands::bus::{LoadError, Snapshot, SnapshotFile};
 use strongroom_projections::Projections;
 use strongroom_store::{
     AppendLog, Head, LogLocation, OpenError, PAGE_LIMIT, Position, RawLog, ReadError, Record,
-    backend::Continuity,
+    StoreOptions, backend::Continuity,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout},
+};
 
 use crate::{
     SNAPSHOT_AFTER_ENTRIES, ServeError,
@@ -28,8 +31,10 @@ use crate::{
 const ACQUIRE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often it looks for new entries, once it has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a read may hang before the standby reconnects. A takeover can be delayed by this much.
+/// How long a read may hang before the standby reconnects.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for the first read, which waits for each unresponsive host while it looks for the primary.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shortest time between two of its snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_hours(1);
 
@@ -64,37 +69,52 @@ pub(crate) async fn acquire_log(
     snapshots: &SnapshotFile,
 ) -> Result<AcquiredLog, ServeError> {
     let (location, options) = (config.log_location(), config.log_options());
-    let mut standby = None;
-    let log = loop {
+    loop {
         match log_backend::open(&location, &options).await {
-            Ok(log) => break log,
-            Err(OpenError::Locked { .. }) if !matches!(location, LogLocation::Sqlite(_)) => {
-                if standby.is_none() {
-                    standby = Some(Standby::open(directory, snapshots).await?);
-                    tracing::warn!(%location, "standby: following the log, which another server has");
-                }
-            }
-            // The other server may still hold the log, or the database is restarting or failing
-            // over.
-            Err(OpenError::Unavailable(reason))
-                if standby.is_some() || location.is_postgres_cluster() =>
-            {
+            Ok(log) => return Ok(AcquiredLog { log, followed: None, lock: directory.lock()? }),
+            Err(OpenError::Locked { .. }) if !matches!(location, LogLocation::Sqlite(_)) => break,
+            Err(OpenError::Unavailable(reason)) if location.is_postgres_cluster() => {
                 tracing::warn!(%location, reason, "standby: the log's database is unavailable");
+                sleep(ACQUIRE_INTERVAL).await;
             }
             Err(error) => return Err(error.into()),
         }
-        match &mut standby {
-            Some(standby) => standby.follow(config, snapshots).await?,
-            None => sleep(ACQUIRE_INTERVAL).await,
-        }
-    };
-    let Some(standby) = standby else {
-        return Ok(AcquiredLog { log, followed: None, lock: directory.lock()? });
-    };
+    }
+    let mut standby = Standby::open(directory, snapshots).await?;
+    tracing::warn!(%location, "standby: following the log, which another server has");
+    // Both run at once, because an unresponsive host would make each of them hold up the other.
+    let acquired = Notify::new();
+    let (log, ()) = tokio::try_join!(
+        wait_for_lock(&location, &options, &acquired),
+        standby.follow(config, snapshots, &acquired),
+    )?;
     set_entries_behind(None);
     let entries_behind = standby.behind(log.head());
     tracing::warn!(%location, entries_behind, "acquired the log: this server is taking over");
     Ok(AcquiredLog { log, followed: Some(Box::new(standby.state)), lock: standby.lock })
+}
+
+/// Opens the log once the other server has released it, and notifies `acquired`.
+async fn wait_for_lock(
+    location: &LogLocation,
+    options: &StoreOptions,
+    acquired: &Notify,
+) -> Result<Arc<dyn AppendLog>, ServeError> {
+    loop {
+        sleep(ACQUIRE_INTERVAL).await;
+        match log_backend::open(location, options).await {
+            Ok(log) => {
+                acquired.notify_one();
+                return Ok(log);
+            }
+            Err(OpenError::Locked { .. }) => {}
+            // The database is unreachable, restarting or failing over.
+            Err(OpenError::Unavailable(reason)) => {
+                tracing::warn!(%location, reason, "standby: the log's database is unavailable");
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
 }
 
 /// The state and the projections of a standby. After a restart, they can be at different entries.
@@ -131,16 +151,27 @@ impl Standby {
         end.position.get().saturating_sub(self.position().get())
     }
 
-    /// Applies new entries until the next attempt to acquire the log is due. Fails if an entry is
-    /// corrupt or unknown to this build, because the server couldn't take over either.
+    /// Applies new entries until `acquired` is notified. Fails if an entry is corrupt or unknown to
+    /// this build, because the server couldn't take over either.
     async fn follow(
         &mut self,
         config: &Config,
         snapshots: &SnapshotFile,
+        acquired: &Notify,
     ) -> Result<(), ServeError> {
-        let began = Instant::now();
-        while began.elapsed() < ACQUIRE_INTERVAL {
-            let read = timeout(READ_TIMEOUT, self.read(config)).await;
+        let mut pause = Duration::ZERO;
+        loop {
+            let reading = async {
+                sleep(std::mem::take(&mut pause)).await;
+                let limit = if self.reader.is_some() { READ_TIMEOUT } else { FIRST_READ_TIMEOUT };
+                timeout(limit, self.read(config)).await
+            };
+            // Only reading can be canceled without losing state.
+            let read = tokio::select! {
+                biased;
+                () = acquired.notified() => return Ok(()),
+                read = reading => read,
+            };
             let timed_out = |_| Err(ReadError::Unavailable { reason: "no response".to_owned() });
             let (end, page) = match read.unwrap_or_else(timed_out) {
                 Ok(read) => read,
@@ -148,8 +179,8 @@ impl Standby {
                     tracing::warn!(reason, "standby: can't read the log");
                     self.reader = None;
                     set_entries_behind(None);
-                    sleep(ACQUIRE_INTERVAL.saturating_sub(began.elapsed())).await;
-                    return Ok(());
+                    pause = ACQUIRE_INTERVAL;
+                    continue;
                 }
                 Err(error) => return Err(LoadError::from(error).into()),
             };
@@ -157,10 +188,9 @@ impl Standby {
             set_entries_behind(Some(self.behind(end)));
             if self.behind(end) == 0 {
                 self.save_if_due(snapshots).await;
-                sleep(POLL_INTERVAL).await;
+                pause = POLL_INTERVAL;
             }
         }
-        Ok(())
     }
 
     /// Returns the log's head, and the verified page of entries after [`Self::position`].

@@ -11,6 +11,7 @@ pub mod browser;
 pub mod cursors;
 pub mod custodian;
 pub mod deployment;
+pub mod hosts;
 pub mod installed;
 pub mod invitations;
 pub mod journey;

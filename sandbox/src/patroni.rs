@@ -8,6 +8,7 @@
     reason = "a test without its database fails"
 )]
 
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -45,15 +46,25 @@ struct PatroniNode {
 impl Patroni {
     /// Starts all nodes, and waits until the primary has its replicas.
     pub fn start() -> Self {
+        Self::start_placed(|_, _| ())
+    }
+
+    /// Like [`Self::start`], but first passes the directory and the ports of etcd and of each node
+    /// to `place`, which can [give it a host](crate::hosts::Hosts::add).
+    pub fn start_placed(mut place: impl FnMut(&Path, &[u16])) -> Self {
         let directory = ScratchDirectory::temporary();
-        let etcd_port = free_port();
+        let (etcd_port, peer_port) = (free_port(), free_port());
+        place(directory.path(), &[etcd_port, peer_port]);
         let url = format!("http://127.0.0.1:{etcd_port}");
         let mut command = Command::new(find("etcd").expect(MISSING));
         command.arg("--data-dir").arg(directory.path().join("data"));
         command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
-        command.arg("--listen-peer-urls").arg(format!("http://127.0.0.1:{}", free_port()));
+        command.arg("--listen-peer-urls").arg(format!("http://127.0.0.1:{peer_port}"));
         let etcd = Process::start(command, directory.path(), || responds(etcd_port, "/health"));
-        let nodes = (0..NODES).map(|_| PatroniNode::configure(etcd_port)).collect();
+        let nodes: Vec<_> = (0..NODES).map(|_| PatroniNode::configure(etcd_port)).collect();
+        for node in &nodes {
+            place(node.database.socket(), &[node.port, node.rest_port]);
+        }
         let mut patroni = Self { nodes, etcd_port, _etcd: etcd, _etcd_directory: directory };
         for node in 0..NODES {
             patroni.start_node(node);
@@ -74,6 +85,18 @@ impl Patroni {
         wait_for("a primary", || {
             self.nodes.iter().position(|node| responds(node.rest_port, "/primary"))
         })
+    }
+
+    /// Waits until a node is the synchronous replica, and returns its index.
+    pub fn synchronous_replica(&self) -> usize {
+        wait_for("a synchronous replica", || {
+            self.nodes.iter().position(|node| responds(node.rest_port, "/sync"))
+        })
+    }
+
+    /// Returns the directory with a node's configuration, data and output.
+    pub fn directory(&self, index: usize) -> &Path {
+        self.nodes[index].database.socket()
     }
 
     /// Runs SQL on the primary, and returns the rows as plain text.

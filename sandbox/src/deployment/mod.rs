@@ -41,6 +41,7 @@ mod transfers;
 mod twins;
 
 pub use binaries::Binaries;
+pub(crate) use binaries::run;
 pub use client::{ApiResponse, Client};
 pub use compliance::{ComplianceServer, ORACLE};
 pub use desk::Desk;

@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use crate::patroni::wait_for;
 use crate::regtest::process::{Process, assert_free, free_port, request, responds};
 
 use super::{Binaries, Networks, SignerProcess, binaries::output};
@@ -18,6 +20,8 @@ pub struct ServerProcess {
     pub data: PathBuf,
     /// The loopback port of the API and the console.
     pub port: u16,
+    /// An executable to run at the next start, instead of the built one.
+    pub program: Option<PathBuf>,
     binaries: Binaries,
     process: Option<Process>,
 }
@@ -69,7 +73,7 @@ impl ServerProcess {
     fn open(binaries: &Binaries, root: &Path, port: u16) -> Self {
         let directory = root.join("server");
         let data = directory.join("data");
-        Self { directory, data, port, binaries: binaries.clone(), process: None }
+        Self { directory, data, port, program: None, binaries: binaries.clone(), process: None }
     }
 
     /// Makes the server reconcile the ledger, chains and projections every second, from its next
@@ -170,16 +174,26 @@ impl ServerProcess {
 
     /// Starts the server and waits until it is ready. Panics if its port is taken.
     pub fn start(&mut self) {
+        let port = self.port;
+        self.start_until(|| responds(port, "/readyz"));
+    }
+
+    /// Starts the server without waiting, because it may itself be waiting for its database.
+    pub fn launch(&mut self) {
+        self.start_until(|| true);
+    }
+
+    fn start_until(&mut self, ready: impl Fn() -> bool) {
         assert_free(self.port);
-        let mut command = self.binaries.server();
-        command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
-        let ready = || responds(self.port, "/readyz");
+        let mut command =
+            self.program.as_ref().map_or_else(|| self.binaries.server(), Command::new);
+        command.arg("run").arg("--config").arg(self.config());
         self.process = Some(Process::start(command, &self.directory, ready));
     }
 
     /// Starts a server that must refuse to run, and returns its output. Panics if it runs.
     pub fn refuses(&self) -> String {
-        let mut command = std::process::Command::new("timeout");
+        let mut command = Command::new("timeout");
         command.arg("60").arg(self.binaries.server().get_program());
         command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ended = output(&command);
@@ -219,19 +233,16 @@ impl ServerProcess {
             .replace(&old(&self.directory), &old(directory));
         std::fs::write(&path, text).expect("a configuration");
         let binaries = self.binaries.clone();
-        Self { directory: directory.to_owned(), data, port, binaries, process: None }
+        Self { directory: directory.to_owned(), data, port, program: None, binaries, process: None }
     }
 
     /// Starts the server and waits until it reports that it is a standby. Panics if it becomes
     /// active.
     pub fn stand_by(&mut self) {
-        assert_free(self.port);
-        let mut command = self.binaries.server();
-        command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
         let log = self.log();
-        let is_standby =
-            || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("standby"));
-        self.process = Some(Process::start(command, &self.directory, is_standby));
+        self.start_until(|| {
+            std::fs::read_to_string(&log).is_ok_and(|text| text.contains("standby"))
+        });
         assert!(!responds(self.port, "/healthz"), "a standby must not serve requests");
     }
 
@@ -264,6 +275,26 @@ impl ServerProcess {
         let text = format!("monitor = \"127.0.0.1:{port}\"\n{text}");
         std::fs::write(&path, text).expect("a configuration");
         port
+    }
+
+    /// Returns the port that [`Self::monitor`] has configured.
+    pub fn monitor_port(&self) -> u16 {
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        let port = text.lines().find_map(|line| line.strip_prefix("monitor = \"127.0.0.1:"));
+        port.expect("a monitor address").trim_end_matches('"').parse().expect("a port")
+    }
+
+    /// Returns `strongroom_standby_entries_behind`, or `None` unless this is a standby that can read
+    /// the log. Requires [`Self::monitor`].
+    pub fn entries_behind(&self) -> Option<u64> {
+        let metrics = request(self.monitor_port(), "GET", "/metrics", "")?;
+        let mut lines = metrics.lines();
+        lines.find_map(|line| line.strip_prefix("strongroom_standby_entries_behind ")?.parse().ok())
+    }
+
+    /// Waits until a standby reports that it has applied the whole log.
+    pub fn await_caught_up(&self) {
+        wait_for("the standby to catch up", || self.entries_behind().filter(|behind| *behind == 0));
     }
 
     /// Kills the server with SIGKILL.

@@ -49,7 +49,7 @@ impl Process {
         let log = directory.join(format!("{name}.log"));
         let output = File::options().create(true).append(true).open(&log).expect("a log file");
         let errors = output.try_clone().expect("a second handle of the log file");
-        let mut command = bound_to_us(&command);
+        let mut command = bound_to_us(&crate::hosts::on_host(command, directory));
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let child = spawn(command)
             .unwrap_or_else(|error| panic!("{} failed to start: {error}", program.display()));
@@ -142,17 +142,23 @@ impl Drop for Process {
 /// execs the command, so the process ID stays the same.
 pub(crate) fn bound_to_us(command: &Command) -> Command {
     let mut bound = Command::new("setpriv");
-    bound.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program()).args(command.get_args());
+    bound.args(["--pdeathsig", "KILL", "--"]);
+    wrap(bound, command)
+}
+
+/// Appends a command to a program that execs it, and keeps its environment and working directory.
+pub(crate) fn wrap(mut wrapper: Command, command: &Command) -> Command {
+    wrapper.arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
-            Some(value) => bound.env(name, value),
-            None => bound.env_remove(name),
+            Some(value) => wrapper.env(name, value),
+            None => wrapper.env_remove(name),
         };
     }
     if let Some(directory) = command.get_current_dir() {
-        bound.current_dir(directory);
+        wrapper.current_dir(directory);
     }
-    bound
+    wrapper
 }
 
 /// Spawns a child from a thread that lives as long as this process, because the kernel kills the

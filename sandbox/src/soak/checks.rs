@@ -14,6 +14,7 @@ use super::storm::Fault;
 use super::transfer_events::TransferEvents;
 use crate::deployment::Deployment;
 use crate::journey::{TIMEOUT, text};
+use crate::logged::LogReader;
 
 /// A fault with its actual start and end, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
@@ -32,19 +33,21 @@ pub(super) struct Observations {
     pub(super) storm: u64,
 }
 
-/// Waits until every acknowledged withdrawal has ended. Those that haven't after `patience` count
-/// as lost.
-pub(super) fn wait(events: &mut TransferEvents, requests: &[SoakWithdrawal], patience: Duration) {
+/// Reads the log until every acknowledged withdrawal has ended. Those that haven't after `patience`
+/// count as lost.
+pub(super) fn wait(log: &Path, requests: &[SoakWithdrawal], patience: Duration) -> TransferEvents {
     let started = Instant::now();
+    let (mut log, mut events) = (LogReader::open(log), TransferEvents::default());
     let transfers: Vec<_> =
         requests.iter().filter_map(|request| request.transfer.as_deref()).collect();
     while started.elapsed() < patience {
-        events.read_new();
+        log.read_new(|time, event| events.add(time, event));
         if transfers.iter().all(|transfer| events.end(transfer).is_some()) {
-            return;
+            break;
         }
         std::thread::sleep(Duration::from_millis(200));
     }
+    events
 }
 
 /// Returns how much of a period had enough signers up for a wallet. `pool` tells whether its key is
@@ -188,14 +191,8 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
     }
 }
 
-/// Runs the remaining checks: no alerts, no waiting transfers, matching balances in the ledger,
-/// chains and projections, and a successful replay of the log.
-pub(super) fn everything_else(
-    strongroom: &mut Deployment,
-    events: &TransferEvents,
-    broken: &mut Vec<String>,
-) {
-    broken.extend(events.alarming.iter().map(|event| format!("in the log: {event}")));
+/// Checks that neither the server nor a signer has logged an alert or a panic.
+pub(super) fn no_complaints(strongroom: &Deployment, broken: &mut Vec<String>) {
     let mut logs: BTreeMap<String, _> = BTreeMap::new();
     logs.insert("server".to_owned(), strongroom.server.log());
     for (number, signer) in strongroom.signers.iter().enumerate() {
@@ -204,6 +201,17 @@ pub(super) fn everything_else(
     for (who, path) in logs {
         broken.extend(complaints(&path).into_iter().map(|line| format!("{who}: {line}")));
     }
+}
+
+/// Runs the remaining checks: no alarming events, matching balances in the ledger, chains and
+/// projections, and a successful replay of the log, whose location is `log`. Restarts the server.
+pub(super) fn everything_else(
+    strongroom: &mut Deployment,
+    log: &str,
+    events: &TransferEvents,
+    broken: &mut Vec<String>,
+) {
+    broken.extend(events.alarming.iter().map(|event| format!("in the log: {event}")));
     let officer = strongroom.desk.institution.officer.clone();
     strongroom.server.stop();
     strongroom.server.reconcile(&officer.id);
@@ -235,11 +243,9 @@ pub(super) fn everything_else(
     if discrepancies["data"].as_array().is_none_or(|items| !items.is_empty()) {
         broken.push(format!("ledger and chain differ: {discrepancies}"));
     }
-    let log = strongroom.log_file().display().to_string();
     let read = strongroom.server.data.join("read.db").display().to_string();
     let genesis = &strongroom.desk.institution.genesis;
-    for arguments in [["verify", &log, "--genesis", genesis].as_slice(), &["compare", &log, &read]]
-    {
+    for arguments in [["verify", log, "--genesis", genesis].as_slice(), &["compare", log, &read]] {
         let (code, output) = strongroom.desk.replay(arguments);
         if code != 0 {
             broken.push(format!("strongroom-replay {} exited with {code}: {output}", arguments[0]));

@@ -1,6 +1,8 @@
 //! The soak test. It makes withdrawals from three wallets at a fixed rate, first without failures
 //! (the *calm*), and then while a seed determines which processes fail (the *storm*). The report
 //! lists delayed and lost withdrawals, and the caller decides what is acceptable.
+//!
+//! [`ServerPair`] puts the same clients and checks around an active server and its standby.
 
 #![allow(
     clippy::expect_used,
@@ -17,15 +19,20 @@ mod fault_injector;
 mod payer;
 mod random;
 mod report;
+mod server_pair;
 mod setup;
 mod signer_proxy;
 pub mod storm;
+mod traffic;
 mod transfer_events;
+mod writers;
 
 #[cfg(test)]
 mod tests;
 
 pub use report::{Report, Slow, Times, WalletReport};
+pub use server_pair::ServerPair;
+pub use traffic::Traffic;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,7 +48,6 @@ use self::payer::{Payer, SoakWithdrawal, now};
 use self::setup::SoakWallet;
 use self::signer_proxy::SignerProxy;
 use self::storm::{FailureSettings, PlannedFailure};
-use self::transfer_events::TransferEvents;
 use crate::deployment::{Deployment, Desk, Networks};
 use crate::journey::TIMEOUT;
 
@@ -71,9 +77,9 @@ impl Soak {
         let (requests, outages, storm) =
             self.storm(&mut strongroom, &proxies, &wallets, &failures, count);
         println!("   soak      the storm is over");
-        let mut events = TransferEvents::open(&strongroom.log_file());
+        let log = strongroom.log_file();
         let Deployment { networks, .. } = &strongroom;
-        mining(networks, self.block, || checks::wait(&mut events, &requests, TIMEOUT * 2));
+        let events = mining(networks, self.block, || checks::wait(&log, &requests, TIMEOUT * 2));
         let observations = Observations { requests, events, outages, storm };
         self.report(&mut strongroom, &wallets, &observations)
     }
@@ -108,7 +114,7 @@ impl Soak {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let patience = self.calm + self.failures.length + TIMEOUT;
         runtime.expect("a runtime").block_on(async {
-            let payer = Arc::new(Payer::new(desk, wallets, patience));
+            let payer = Arc::new(Payer::new(desk, vec![desk.url.clone()], wallets, patience));
             let mut turn = tokio::time::interval(self.pace);
             let mut asking = JoinSet::new();
             for number in 0..count {
@@ -150,7 +156,9 @@ impl Soak {
         }
         report.slowest.sort_by_key(|slow| std::cmp::Reverse((slow.while_up, slow.took)));
         report.slowest.truncate(12);
-        checks::everything_else(strongroom, &observations.events, &mut report.broken);
+        checks::no_complaints(strongroom, &mut report.broken);
+        let log = strongroom.log_file().display().to_string();
+        checks::everything_else(strongroom, &log, &observations.events, &mut report.broken);
         strongroom.stop();
         report
     }

@@ -1,6 +1,8 @@
 //! Requests and approves the withdrawals of a soak test. A request that gets no response is retried
-//! until the time limit, with the same idempotency key so that no withdrawal is made twice.
+//! until the time limit, with the same idempotency key so that no withdrawal is made twice. If
+//! there are several servers, each retry goes to the next one.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::RequestBuilder;
@@ -53,17 +55,34 @@ pub(super) struct SoakWithdrawal {
     pub(super) refused: Option<String>,
     /// How many times a request for this withdrawal was retried.
     pub(super) repeated: u32,
+    /// The index of the server that gets its next request.
+    server: usize,
+}
+
+/// A write that a server has acknowledged.
+#[derive(Clone, Debug)]
+pub(super) struct Acknowledgment {
+    /// The request's idempotency key.
+    pub(super) key: String,
+    /// The index of the server.
+    pub(super) server: usize,
+    /// When the successful attempt began.
+    pub(super) sent: Instant,
+    pub(super) received: Instant,
+    /// Whether no earlier attempt can have reached a server. If so, this server wrote the entry.
+    pub(super) is_first_delivery: bool,
 }
 
 /// Sends the requests and approvals of all users.
 pub(super) struct Payer {
     http: reqwest::Client,
-    url: String,
+    urls: Vec<String>,
     initiator: Speaker,
     approvers: Vec<Speaker>,
     wallets: Vec<Value>,
     /// The time after which requests are no longer retried.
     until: Instant,
+    acknowledgments: Mutex<Vec<Acknowledgment>>,
 }
 
 pub(super) fn now() -> u64 {
@@ -79,7 +98,12 @@ fn has_approved(shown: &Value, approver: &Speaker) -> bool {
 
 impl Payer {
     /// Must be called inside a Tokio runtime.
-    pub(super) fn new(desk: &Desk, wallets: &[SoakWallet], patience: Duration) -> Self {
+    pub(super) fn new(
+        desk: &Desk,
+        urls: Vec<String>,
+        wallets: &[SoakWallet],
+        patience: Duration,
+    ) -> Self {
         let speakers = desk.institution.approvers.iter().take(2).map(Speaker::new);
         let template = |wallet: &SoakWallet| {
             json!({
@@ -93,12 +117,18 @@ impl Payer {
         let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE).build();
         Self {
             http: http.expect("a client"),
-            url: desk.url.clone(),
+            urls,
             initiator: Speaker::new(&desk.institution.initiator),
             approvers: speakers.collect(),
             wallets: wallets.iter().map(template).collect(),
             until: Instant::now() + patience,
+            acknowledgments: Mutex::default(),
         }
+    }
+
+    /// Returns the writes that were acknowledged so far.
+    pub(super) fn acknowledgments(&self) -> MutexGuard<'_, Vec<Acknowledgment>> {
+        self.acknowledgments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Requests a withdrawal and sends both approvals.
@@ -112,6 +142,7 @@ impl Payer {
             approved: false,
             refused: None,
             repeated: 0,
+            server: number % self.urls.len(),
         };
         match self.request_and_approve(&mut withdrawal, number).await {
             Ok(()) => withdrawal.approved = true,
@@ -140,13 +171,11 @@ impl Payer {
                 continue;
             }
             let key = approver.key.as_ref().expect("an approver");
-            let read = || self.http.get(format!("{}/api/v1{path}", self.url));
-            let read_message = || self.http.get(format!("{}/api/v1{path}/message", self.url));
-            let shown = self.insist(read_message, approver, withdrawal).await?;
+            let shown = self.get(&format!("{path}/message"), approver, withdrawal).await?;
             // Another withdrawal's bulk approval may have included this proposal, which may even be
             // paid by now. The votes are read after the message, so that they include the one that
             // closed it.
-            if has_approved(&self.insist(read, approver, withdrawal).await?, approver) {
+            if has_approved(&self.get(&path, approver, withdrawal).await?, approver) {
                 continue;
             }
             let body = json!({
@@ -155,7 +184,7 @@ impl Payer {
                 "signature": key.sign(&text(&shown, "message")).to_string(),
             });
             if let Err(refusal) = self.post(&path, &body, approver, withdrawal).await
-                && !has_approved(&self.insist(read, approver, withdrawal).await?, approver)
+                && !has_approved(&self.get(&path, approver, withdrawal).await?, approver)
             {
                 return Err(refusal);
             }
@@ -172,13 +201,12 @@ impl Payer {
     ) -> Result<(), RequestError> {
         let path = "/approvals/bulk";
         let key = approver.key.as_ref().expect("an approver");
-        let read_list = || self.http.get(format!("{}/api/v1{path}", self.url));
-        let read_own = || self.http.get(format!("{}/api/v1/approvals/{proposal}", self.url));
-        while !has_approved(&self.insist(read_own, approver, withdrawal).await?, approver) {
+        let own = format!("/approvals/{proposal}");
+        while !has_approved(&self.get(&own, approver, withdrawal).await?, approver) {
             if Instant::now() >= self.until {
                 return Err(RequestError::NeverListed);
             }
-            let shown = self.insist(read_list, approver, withdrawal).await?;
+            let shown = self.get(path, approver, withdrawal).await?;
             let Some(approval_message) = shown["approval_message"].as_str() else {
                 sleep(PAUSE).await;
                 continue;
@@ -199,6 +227,15 @@ impl Payer {
         Ok(())
     }
 
+    async fn get(
+        &self,
+        path: &str,
+        speaker: &Speaker,
+        withdrawal: &mut SoakWithdrawal,
+    ) -> Result<Value, RequestError> {
+        self.insist(path, None, speaker, withdrawal).await
+    }
+
     async fn post(
         &self,
         path: &str,
@@ -206,24 +243,37 @@ impl Payer {
         speaker: &Speaker,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
-        let key = fresh_key();
-        let request = || {
-            let request = self.http.post(format!("{}/api/v1{path}", self.url));
-            request.header("Idempotency-Key", &key).json(body)
-        };
-        self.insist(request, speaker, withdrawal).await
+        self.insist(path, Some((&fresh_key(), body)), speaker, withdrawal).await
     }
 
     /// Retries a request until the response is final. Returns the server's refusal as an error.
+    /// `write` has the idempotency key and the body of a POST request.
     async fn insist(
         &self,
-        request: impl Fn() -> RequestBuilder,
+        path: &str,
+        write: Option<(&str, &Value)>,
         speaker: &Speaker,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
+        let mut is_first_delivery = true;
         loop {
-            let last_error = match self.once(request(), speaker).await {
-                Ok((200..300, body)) => return Ok(body),
+            let (server, sent) = (withdrawal.server, Instant::now());
+            let url = format!("{}/api/v1{path}", self.urls[server]);
+            let request = match write {
+                Some((key, body)) => self.http.post(url).header("Idempotency-Key", key).json(body),
+                None => self.http.get(url),
+            };
+            let last_error = match self.once(request, speaker).await {
+                Ok((200..300, body)) => {
+                    self.acknowledgments().extend(write.map(|(key, _)| Acknowledgment {
+                        key: key.to_owned(),
+                        server,
+                        sent,
+                        received: Instant::now(),
+                        is_first_delivery,
+                    }));
+                    return Ok(body);
+                }
                 // Retryable: the server is unavailable, or its projections don't have the transfer
                 // yet.
                 Ok((status @ (404 | 409 | 429 | 500..), body)) => {
@@ -235,6 +285,9 @@ impl Payer {
             if Instant::now() >= self.until {
                 return Err(RequestError::TimedOut(Box::new(last_error)));
             }
+            is_first_delivery &=
+                matches!(&last_error, RequestError::Transport(error) if error.is_connect());
+            withdrawal.server = (server + 1) % self.urls.len();
             withdrawal.repeated += 1;
             sleep(PAUSE).await;
         }
@@ -247,6 +300,7 @@ impl Payer {
     ) -> Result<(u16, Value), reqwest::Error> {
         let response = request.bearer_auth(&speaker.token).send().await?;
         let status = response.status().as_u16();
-        Ok((status, response.json().await.unwrap_or(Value::Null)))
+        // A server that exits can cut a response short, which must count as no response.
+        Ok((status, serde_json::from_slice(&response.bytes().await?).unwrap_or(Value::Null)))
     }
 }

@@ -88,11 +88,28 @@ pub(super) fn prepare(
         let key = key_of(&strongroom, protocol, threshold, participants);
         let custody = wallet(&strongroom, network, key);
         let (_, _, max_fee) = amounts(network);
-        let funds = fund(&strongroom, &custody, count);
+        let funds = fund(&strongroom, &custody, COIN, count);
         SoakWallet { name, custody, destination, max_fee, funds }
     });
     let wallets = wallets.collect();
     (strongroom, proxies, wallets)
+}
+
+/// Creates a wallet with an MPC key and one with an HSM key, which between them need every signer.
+/// Each can pay thousands of withdrawals, provided that blocks confirm the change.
+pub(super) fn two_wallets(strongroom: &Deployment) -> Vec<SoakWallet> {
+    let wallets = [
+        ("FROST 2 of 3, litecoin", Network::LITECOIN_REGTEST),
+        ("HSM, ether", Network::ETHEREUM_DEV),
+    ];
+    let create = |(name, network)| {
+        let destination = strongroom.allowlisted_address(network);
+        let custody = strongroom.desk.custody(network);
+        let (_, _, max_fee) = amounts(network);
+        let funds = fund(strongroom, &custody, 50 * COIN, 30);
+        SoakWallet { name, custody, destination, max_fee, funds }
+    };
+    wallets.map(create).into()
 }
 
 /// Makes the server connect to each signer through a proxy from its next start on.
@@ -151,12 +168,12 @@ fn wallet(strongroom: &Deployment, network: Network, key: String) -> Custody {
     Custody { network, key, wallet, account, address }
 }
 
-/// Deposits one UTXO per withdrawal, or enough ether for all, and returns the account's balance.
-fn fund(strongroom: &Deployment, custody: &Custody, count: usize) -> u128 {
+/// Deposits `count` UTXOs of the size `coin`, or plenty of ether, and returns the account's balance.
+fn fund(strongroom: &Deployment, custody: &Custody, coin: u64, count: usize) -> u128 {
     let funds = match custody.network.funds() {
         FundsModel::Utxo => {
-            coins(strongroom, custody, COIN, count);
-            u128::from(COIN) * u128::try_from(count).expect("a number")
+            coins(strongroom, custody, coin, count);
+            u128::from(coin) * u128::try_from(count).expect("a number")
         }
         FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry | FundsModel::NodeBalance => {
             unreachable!("no test runs there")

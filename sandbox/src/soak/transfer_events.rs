@@ -1,9 +1,8 @@
 //! Reads from the log what happened to each transfer, while the server runs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-use crate::logged::LogReader;
+use crate::logged::LoggedEvent;
 
 /// Events that end a transfer.
 const ENDS: [&str; 10] = [
@@ -28,8 +27,8 @@ const ALARMING: [&str; 5] = [
     "freeze.set",
 ];
 
+#[derive(Default)]
 pub(super) struct TransferEvents {
-    log: LogReader,
     /// By stream and event type, the time of the first such event.
     first: BTreeMap<String, BTreeMap<String, u64>>,
     /// Events of [`ALARMING`] that were found.
@@ -37,21 +36,15 @@ pub(super) struct TransferEvents {
 }
 
 impl TransferEvents {
-    pub(super) fn open(log: &Path) -> Self {
-        Self { log: LogReader::open(log), first: BTreeMap::new(), alarming: BTreeSet::new() }
-    }
-
-    /// Reads the entries that are new since the last call.
-    pub(super) fn read_new(&mut self) {
-        self.log.read_new(|time, event| {
-            if ALARMING.contains(&event.kind.as_str()) {
-                self.alarming.insert(format!("{} of {}", event.kind, event.stream));
-            }
-            if event.stream.starts_with("transfer-") {
-                let story = self.first.entry(event.stream).or_default();
-                story.entry(event.kind).or_insert(time);
-            }
-        });
+    /// Adds the log's next event, with its time in microseconds since the Unix epoch.
+    pub(super) fn add(&mut self, time: u64, event: LoggedEvent) {
+        if ALARMING.contains(&event.kind.as_str()) {
+            self.alarming.insert(format!("{} of {}", event.kind, event.stream));
+        }
+        if event.stream.starts_with("transfer-") {
+            let story = self.first.entry(event.stream).or_default();
+            story.entry(event.kind).or_insert(time);
+        }
     }
 
     /// Returns the time of a transfer's first event of this type, in microseconds since the Unix

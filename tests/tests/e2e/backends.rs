@@ -40,6 +40,9 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     let monitor = second.monitor();
     refuses_mistakes_before_it_waits(&second);
     second.stand_by();
+    for running in [&strongroom.server, &second] {
+        assert_locks_its_directory(running, &strongroom.root.join("intruder"));
+    }
     assert!(monitor("/healthz").is_some() && monitor("/readyz").is_none());
     assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 0\n"));
     let mut transfers = Vec::new();
@@ -48,7 +51,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
         transfers.push(transfer);
     }
     let acknowledged = strongroom.desk.initiator().get("/log/head").ok();
-    await_caught_up(&monitor);
+    second.await_caught_up();
     strongroom.server.kill();
     second.await_service();
     let log = std::fs::read_to_string(second.log()).unwrap();
@@ -82,15 +85,6 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     restores_a_lost_database(&mut strongroom, &location, &cluster.database());
     strongroom.desk.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
     strongroom.stop();
-}
-
-/// Waits until a standby reports that it has applied the whole log.
-fn await_caught_up(monitor: impl Fn(&str) -> Option<String>) {
-    let began = std::time::Instant::now();
-    while !monitor("/metrics").unwrap().contains("\nstrongroom_standby_entries_behind 0\n") {
-        assert!(began.elapsed() < strongroom_sandbox::journey::TIMEOUT, "the standby lags");
-        std::thread::sleep(std::time::Duration::from_millis(50));
-    }
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
@@ -134,6 +128,18 @@ fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
         assert!(printed.contains(error), "{printed}");
     }
     std::fs::write(&file, configuration).unwrap();
+}
+
+/// A further server with ports of its own must not wait as a standby in this one's data directory.
+fn assert_locks_its_directory(running: &ServerProcess, directory: &Path) {
+    let intruder = running.twin(directory);
+    let configuration = std::fs::read_to_string(intruder.config()).unwrap();
+    let lines = configuration.lines().filter(|line| !line.starts_with("monitor = "));
+    let [own, shared] = [&intruder, running].map(|server| server.data.to_str().unwrap());
+    let configuration = lines.collect::<Vec<_>>().join("\n").replace(own, shared);
+    std::fs::write(intruder.config(), configuration).unwrap();
+    let printed = intruder.refuses();
+    assert!(printed.contains(&format!("another server is using {shared}")), "{printed}");
 }
 
 /// Creates a log with entries, refused requests, and the responses to both. Half of the entries

@@ -31,10 +31,16 @@ pub(crate) fn update(strongroom: &mut Deployment, index: usize, program: &Path) 
 /// Returns the signer's executable, and a copy of it with another hash.
 pub(crate) fn two_builds(strongroom: &Deployment) -> (PathBuf, PathBuf) {
     let original = PathBuf::from(strongroom.desk.binaries.signer().get_program());
-    let copy = strongroom.root.join("strongroom-signer");
-    fs::copy(&original, &copy).unwrap();
-    fs::File::options().append(true).open(&copy).unwrap().write_all(&[0]).unwrap();
+    let copy = another_build(strongroom, &original);
     (original, copy)
+}
+
+/// Copies an executable, and changes its hash, by which snapshots and the log identify a build.
+pub(crate) fn another_build(strongroom: &Deployment, original: &Path) -> PathBuf {
+    let copy = strongroom.root.join(original.file_name().unwrap());
+    fs::copy(original, &copy).unwrap();
+    fs::File::options().append(true).open(&copy).unwrap().write_all(&[0]).unwrap();
+    copy
 }
 
 /// Waits until exactly this many signers have an alert about their build.

@@ -16,7 +16,7 @@ use crate::{
     envelope::{Envelope, Slot},
     kek::seal_error,
     make_private_directory,
-    secret_file::check_private_directory,
+    secret_file::{check_private_directory, is_kubernetes_secret},
     write_durably,
 };
 
@@ -126,8 +126,11 @@ impl Sealer {
 
     /// Like [`Sealer::open`], with any kind of key.
     pub fn open_under(directory: &Path, source: &KeySource) -> Result<Self, SealError> {
-        check_private_directory(directory)?;
         let path = directory.join(MARK);
+        // Any user can list a mounted Secret, so there the files' own mode protects them.
+        if !fs::File::open(&path).is_ok_and(|mark| is_kubernetes_secret(&mark)) {
+            check_private_directory(directory)?;
+        }
         let bytes = read(&path)?;
         let salt = parse(&path, &bytes)?.salt;
         let sealer = Self { salt, keys: vec![source.key(&salt)?] };

@@ -9,7 +9,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::{fs::fgetxattr, io::Errno, process::geteuid};
+use rustix::{
+    fs::{StatVfsMountFlags, fgetxattr, fstatvfs},
+    io::Errno,
+    process::{getegid, geteuid},
+};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -141,7 +145,10 @@ fn read_private_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretFileError>
     if !metadata.is_file() {
         return Err(SecretFileError::NotAFile { path: path.to_owned() });
     }
-    if metadata.mode() & ACCESS_OF_OTHERS != 0 && !is_systemd_credential(&file, &metadata) {
+    if metadata.mode() & ACCESS_OF_OTHERS != 0
+        && !is_systemd_credential(&file, &metadata)
+        && !is_kubernetes_secret(&file)
+    {
         return Err(SecretFileError::Exposed {
             path: path.to_owned(),
             mode: metadata.mode() & 0o7777,
@@ -173,6 +180,22 @@ fn is_systemd_credential(file: &File, metadata: &Metadata) -> bool {
         Ok(length) => list.get(..length).is_some_and(names_only_our_user),
         Err(error) => error == Errno::NODATA || error == Errno::NOTSUP,
     }
+}
+
+/// Recognizes a file of a Kubernetes Secret, which can't be given to the pod's user: it belongs to
+/// root and the pod's `fsGroup`. The mount must be read-only, as it always is in a pod, so that an
+/// ordinary file that a shared group can read is still rejected.
+///
+/// `strongroom-store` repeats this check for database passwords.
+pub(crate) fn is_kubernetes_secret(file: &File) -> bool {
+    let is_for_our_group = file.metadata().is_ok_and(|metadata| {
+        (metadata.uid(), metadata.gid()) == (0, getegid().as_raw())
+            && matches!(metadata.mode() & 0o7777, 0o440 | 0o640)
+    });
+    let acl = fgetxattr(file, "system.posix_acl_access", &mut [0_u8; 64]);
+    is_for_our_group
+        && matches!(acl, Err(Errno::NODATA | Errno::NOTSUP))
+        && fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
 /// Checks a POSIX ACL: a 4-byte version, then entries of tag (2 bytes), permissions (2) and ID (4),

@@ -8,6 +8,9 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use rustix::fs::{StatVfsMountFlags, fgetxattr, fstatvfs};
+use rustix::io::Errno;
+use rustix::process::getegid;
 use zeroize::Zeroizing;
 
 use crate::open::OpenError;
@@ -28,8 +31,9 @@ impl Password {
     ///
     /// # Errors
     ///
-    /// [`OpenError::Refused`] if group or others have any access, or if the file isn't a single
-    /// line of 1 to 4096 bytes. [`OpenError::Unavailable`] if it can't be read.
+    /// [`OpenError::Refused`] if group or others have any access (except to a mounted Kubernetes
+    /// Secret), or if the file isn't a single line of 1 to 4096 bytes. [`OpenError::Unavailable`]
+    /// if it can't be read.
     pub fn read(path: &Path) -> Result<Self, OpenError> {
         let name = path.display();
         let unavailable = |error: std::io::Error| {
@@ -37,7 +41,7 @@ impl Password {
         };
         let file = File::open(path).map_err(unavailable)?;
         let mode = file.metadata().map_err(unavailable)?.mode() & 0o7777;
-        if mode & GROUP_AND_OTHERS != 0 {
+        if mode & GROUP_AND_OTHERS != 0 && !is_kubernetes_secret(&file) {
             return Err(OpenError::Refused(format!(
                 "the password file {name} has mode {mode:04o}, so other users can access it: \
                 set it to 0600"
@@ -61,6 +65,19 @@ impl Password {
     pub fn expose(&self) -> &str {
         &self.0
     }
+}
+
+/// Recognizes a file of a Kubernetes Secret: root's, readable by our group alone, and on a
+/// read-only mount. It must agree with the check in `strongroom-secrets`, which is in a higher layer.
+fn is_kubernetes_secret(file: &File) -> bool {
+    let is_for_our_group = file.metadata().is_ok_and(|metadata| {
+        (metadata.uid(), metadata.gid()) == (0, getegid().as_raw())
+            && matches!(metadata.mode() & 0o7777, 0o440 | 0o640)
+    });
+    let acl = fgetxattr(file, "system.posix_acl_access", &mut [0_u8; 64]);
+    is_for_our_group
+        && matches!(acl, Err(Errno::NODATA | Errno::NOTSUP))
+        && fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
 #[cfg(test)]

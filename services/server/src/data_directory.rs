@@ -19,7 +19,9 @@ use strongroom_domain::{
     governance::{ActiveGovernance, TlsPublicKey},
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
-use strongroom_secrets::{DurableFileError, IfExists, SealError, Sealer, Secret, write_durably};
+use strongroom_secrets::{
+    DurableFileError, IfExists, SealError, Sealer, Secret, make_private_directory, write_durably,
+};
 use strongroom_service::clock;
 use strongroom_transport::TlsKey;
 
@@ -31,6 +33,8 @@ const ML_DSA_KEY_CONTEXT: &str = "strongroom/log-key-ml-dsa-44/v1";
 const TLS_KEY: &str = "server-key.sealed";
 const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
 const IDENTITY: &str = "server.json";
+/// The files that all servers of a log share. The public keys come last, as in `add_keys`.
+const KEY_FILES: [&str; 5] = ["seal", LOG_KEY, ML_DSA_KEY, TLS_KEY, IDENTITY];
 
 /// The extensions and names of the files to back up. As an allowlist, it excludes caches and any
 /// passphrase file that an operator stored here.
@@ -80,6 +84,13 @@ pub enum DataError {
     /// Another server is running with this directory.
     #[error("another server is using {}: give each server its own data directory", .0.display())]
     InUse(PathBuf),
+    /// An import would replace log keys in this directory that the source lacks.
+    #[error(
+        "{} has log keys that the source lacks, so nothing was imported: use the directory in \
+         which `keys rotate` last ran as the source",
+        .0.display()
+    )]
+    OtherKeys(PathBuf),
     /// The contents of `path` are invalid, for the given `reason`.
     #[error("{} is corrupt: {reason}. Restore the directory from its backup", path.display())]
     Corrupt { path: PathBuf, reason: String },
@@ -110,6 +121,34 @@ impl DataDirectory {
         let sealer = self.sealer(passphrase)?;
         let (_, old_keys) = self.keys_with_sealer(&sealer)?;
         self.add_keys(&sealer, &old_keys, IfExists::Replace)
+    }
+
+    /// Copies the keys of `source` into this directory, which is created if necessary. Returns
+    /// `false` if it already has them. Fails rather than lose a log key.
+    ///
+    /// After a crash, the directory may mix old and new files. Importing again completes it.
+    pub fn import_keys(&self, source: &Self, passphrase: &Secret) -> Result<bool, DataError> {
+        make_private_directory(&self.0).map_err(SealError::from)?;
+        let mut changed = Vec::new();
+        for name in KEY_FILES {
+            let (path, content) = (self.0.join(name), read(&source.0.join(name))?);
+            if !fs::read(&path).is_ok_and(|own| own == content) {
+                changed.push((path, content));
+            }
+        }
+        if changed.is_empty() {
+            return Ok(false);
+        }
+        let _lock = self.lock()?;
+        // Decrypt the keys first, so that corrupt ones can't overwrite a good copy.
+        let (_, keys) = source.keys(passphrase)?;
+        if self.0.join(IDENTITY).exists() && !keys.include(&self.identity()?) {
+            return Err(DataError::OtherKeys(self.0.clone()));
+        }
+        for (path, content) in changed {
+            write_durably(&path, &content, IfExists::Replace)?;
+        }
+        Ok(true)
     }
 
     /// Generates and stores new keys. The public keys are written last, so that no key is published

@@ -1,5 +1,5 @@
-//! `strongroom-server keys`: rotates the server's keys or passphrase while keeping its log. The
-//! procedure after a breach is in docs/operate/server-compromise.md.
+//! `strongroom-server keys`: rotates the server's keys or passphrase while keeping its log, and
+//! copies the keys to a standby. The procedure after a breach is in docs/operate/server-compromise.md.
 
 use std::path::{Path, PathBuf};
 
@@ -34,6 +34,17 @@ pub(crate) enum KeysCommand {
         #[command(flatten)]
         server: ServerConfigFile,
     },
+    /// Copy another server's keys into the data directory.
+    ///
+    /// Use it for a new standby, and after `keys rotate`. Stop this server first. The keys stay
+    /// encrypted, and a log key that the source lacks is never replaced.
+    #[command(after_help = "Example:\n  strongroom-server keys import /var/tmp/keys")]
+    Import {
+        /// Directory with that server's `seal`, `*.sealed` and `server.json`.
+        directory: PathBuf,
+        #[command(flatten)]
+        server: ServerConfigFile,
+    },
 }
 
 impl KeysCommand {
@@ -43,6 +54,7 @@ impl KeysCommand {
             Self::Reseal { new_passphrase_file, server } => {
                 reseal(&server.read()?, new_passphrase_file, stdout)
             }
+            Self::Import { directory, server } => import(&server.read()?, directory, stdout),
         }
     }
 }
@@ -69,4 +81,13 @@ fn reseal(config: &Config, new_passphrase_file: &Path, stdout: &mut CliOutput<'_
         counted(files, "file")
     );
     stdout.report(&json!({ "files": files }), text)
+}
+
+/// Imports the keys in `source`. The Helm chart runs this before each start.
+fn import(config: &Config, source: &Path, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let passphrase = read_secret(&config.passphrase_file)?;
+    let imported =
+        DataDirectory::at(&config.data).import_keys(&DataDirectory::open(source)?, &passphrase)?;
+    let text = if imported { "Imported the keys." } else { "The server already has these keys." };
+    stdout.report(&json!({ "imported": imported }), text)
 }

@@ -78,7 +78,7 @@ enum Command {
     /// Stop the server first, except for `export`.
     #[command(subcommand)]
     Log(log_command::LogCommand),
-    /// Replace the server's keys or passphrase after a breach.
+    /// Replace the server's keys or passphrase, or import keys.
     #[command(subcommand)]
     Keys(keys::KeysCommand),
     /// Back up the log, state, keys and configuration.

@@ -199,6 +199,28 @@ fn a_backup_gets_new_keys_and_never_loses_them() {
 }
 
 #[test]
+fn a_standby_imports_new_keys_and_never_loses_them() {
+    let home = ServerHome::new();
+    home.configured("");
+    let standby = home.twin();
+    let import = |to: &ServerHome, from: &ServerHome| {
+        let report = run(to, &["keys", "import", &text(&from.path("data"))]);
+        report.map(|report| report["imported"] == true)
+    };
+    fs::remove_dir_all(standby.path("data")).unwrap();
+    assert!(import(&standby, &home).unwrap());
+    assert!(!import(&standby, &home).unwrap());
+    run(&home, &["keys", "rotate"]).unwrap();
+    let refused = import(&home, &standby).unwrap_err().to_string();
+    assert!(refused.contains("that the source lacks"), "{refused}");
+    assert!(import(&standby, &home).unwrap());
+    assert!(!import(&home, &standby).unwrap());
+    fs::write(home.path("data/server-key.sealed"), "corrupt").unwrap();
+    import(&standby, &home).unwrap_err();
+    assert!(import(&home, &standby).unwrap(), "the standby has kept its good copy");
+}
+
+#[test]
 fn only_the_new_passphrase_opens_resealed_keys() {
     let home = ServerHome::new();
     home.configured("");

@@ -1,5 +1,5 @@
 //! The `api-token` command: manages API tokens, which authenticate requests as a user or service account.
-//! A new token is written to a file that only its owner can read.
+//! A new token is written to a file that only its owner can read, or to standard output.
 
 use std::{
     collections::BTreeSet,
@@ -106,7 +106,8 @@ pub struct TokenCreate<H: TokenHost> {
     /// tokens.
     #[arg(long, conflicts_with = "days")]
     no_expiry: bool,
-    /// Where to write the token: a new file, with mode 0600.
+    /// Where to write the token: a new file, with mode 0600. `-` prints it instead, for a command
+    /// that runs in a container.
     #[arg(long)]
     out: PathBuf,
 }
@@ -168,7 +169,15 @@ fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
 
 impl<H: TokenHost> TokenCreate<H> {
     fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let out = OutputFile::create(&self.out)?;
+        let is_printed = self.out == Path::new("-");
+        let out = (!is_printed).then(|| OutputFile::create(&self.out)).transpose()?;
+        let deliver = |line: &[u8]| {
+            let Some(out) = out else {
+                let secret = str::from_utf8(line)?.trim_end();
+                return stdout.report(&json!({ "secret": secret }), secret);
+            };
+            out.write(line)
+        };
         let config = self.config.load()?;
         let access_log = AccessLog::open(H::access_log(&config), &[])?;
         let directory = H::directory(&config)?;
@@ -177,14 +186,12 @@ impl<H: TokenHost> TokenCreate<H> {
             let names = names::read(&state).await?;
             let grant = self.grant(H::default_owner(&config), directory.as_ref(), &names)?;
             let user = grant.user;
-            Ok((
-                hand_out(&ApiTokens(state), grant, self.name.clone(), |line| out.write(line))
-                    .await?,
-                user,
-                names,
-            ))
+            Ok((hand_out(&ApiTokens(state), grant, self.name.clone(), deliver).await?, user, names))
         })?;
         access_log.record_token("token_created", id.as_str());
+        if is_printed {
+            return Ok(());
+        }
         let result = json!({ "token": id.as_str(), "user": user, "file": self.out });
         let (owner, file) = (user_name(&names, user), self.out.display());
         stdout.report(&result, format_args!("Wrote API token {id} for {owner} to {file}."))

@@ -28,7 +28,7 @@ help:
 	@echo "make fuzz                      two nights of fuzzing (docs/internals/fuzzing.md)"
 	@echo "make bench                     the benchmarks of docs/reference/benchmarks.md"
 	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
-	@echo "make packages                  Debian packages and images in target/packages"
+	@echo "make packages                  Debian packages and images in target/packages, and what compose.yaml needs"
 
 # Huge pages make rustc about 13% faster. `scripts/cargo` sets this too, for those who call it directly.
 export MALLOC_CONF = thp:always,metadata_thp:always

@@ -20,6 +20,7 @@ mod proxy;
 mod serve;
 mod tour;
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
@@ -96,6 +97,9 @@ struct Run {
     /// Port of the console and the API. If it is taken, another one is used.
     #[arg(long, default_value_t = 3008)]
     port: u16,
+    /// IP address to listen on, such as 0.0.0.0 in a container.
+    #[arg(long, value_name = "IP", conflicts_with = "tour", default_value = "127.0.0.1")]
+    bind: IpAddr,
     /// Take the screenshots for the documentation into this directory, then stop everything.
     #[arg(long, requires = "tour")]
     screenshots: Option<PathBuf>,

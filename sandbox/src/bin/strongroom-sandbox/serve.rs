@@ -30,7 +30,7 @@ const TICK_MS: u64 = 500;
 pub(crate) fn run(root: &Path, options: &Run) {
     let runtime = Runtime::new().expect("a runtime");
     let port = port_or_another(options.port);
-    let listener = runtime.block_on(TcpListener::bind(("127.0.0.1", port))).expect("a free port");
+    let listener = runtime.block_on(TcpListener::bind((options.bind, port))).expect("a free port");
     // Passkeys need a host name.
     let url = format!("http://localhost:{port}");
     let orders = order_callback(options);

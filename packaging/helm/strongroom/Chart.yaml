@@ -1,0 +1,6 @@
+apiVersion: v2
+name: strongroom
+description: The custody server with a hot standby, the compliance server, an observer and a mirror
+type: application
+version: 0.9.0-dev
+kubeVersion: ">=1.29.0-0"

@@ -53,18 +53,23 @@ pub(super) fn enroll_key(desk: &Desk, public_key: &str, roles: &[&str]) -> Strin
     service_account
 }
 
-/// Creates a key in this directory, and enrolls a service account with it. Returns the first lines
-/// of the service account's configuration.
+impl Desk {
+    /// Creates `key` and `passphrase` in this directory, and enrolls a service account with that
+    /// key. Returns its ID.
+    pub fn enroll_service(&self, directory: &Path, roles: &[&str]) -> String {
+        let public = self.binaries.create_key(directory);
+        enroll_key(self, public["public_key"].as_str().expect("a public key"), roles)
+    }
+}
+
+/// Like [`Desk::enroll_service`], but returns the first lines of the service's configuration.
 pub(super) fn enroll_service_account(
     deployment: &Deployment,
     directory: &Path,
     roles: &[&str],
 ) -> String {
     let desk = &deployment.desk;
-    let public = desk.binaries.create_key(directory);
-
-    let service_account =
-        enroll_key(desk, public["public_key"].as_str().expect("a public key"), roles);
+    let service_account = desk.enroll_service(directory, roles);
     let server = deployment.server.origin();
     let genesis = &desk.institution.genesis;
     format!(

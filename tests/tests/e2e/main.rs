@@ -54,6 +54,8 @@ mod issuer_freezes;
 #[cfg(test)]
 mod kms;
 #[cfg(test)]
+mod kubernetes;
+#[cfg(test)]
 mod lightning;
 #[cfg(test)]
 mod mempool;

@@ -1,14 +1,24 @@
 //! Outbound HTTP with safe defaults. Node clients have their own transport in `chains/rpc`.
 
-use std::time::Duration;
+use std::{env, fs, sync::LazyLock, time::Duration};
 
-use reqwest::{Client, ClientBuilder, redirect::Policy};
+use reqwest::{Certificate, Client, ClientBuilder, redirect::Policy};
+
+/// The CA certificates in the PEM file that `SSL_CERT_FILE` names. An unreadable file adds none, so
+/// connections that need them fail.
+static PRIVATE_ROOTS: LazyLock<Vec<Certificate>> = LazyLock::new(|| {
+    let pem = env::var_os("SSL_CERT_FILE").and_then(|path| fs::read(path).ok());
+    pem.and_then(|pem| Certificate::from_pem_bundle(&pem).ok()).unwrap_or_default()
+});
 
 /// Returns a builder that ignores proxy settings and follows no redirects. A proxy or a redirect
 /// target would receive the request's secrets, and could forge the response. The caller must set a
 /// timeout.
+///
+/// It trusts the built-in public CAs, and those in the file that `SSL_CERT_FILE` names.
 pub fn direct_builder() -> ClientBuilder {
-    Client::builder().no_proxy().redirect(Policy::none())
+    let builder = Client::builder().no_proxy().redirect(Policy::none());
+    PRIVATE_ROOTS.iter().cloned().fold(builder, ClientBuilder::add_root_certificate)
 }
 
 /// Builds a [direct](direct_builder) client with a timeout for whole requests. Fails if TLS can't

@@ -10,8 +10,6 @@ name: strongroom
 services:
   sandbox:
     build: target/packages/sandbox
-    # Otherwise `up` would keep the image of an earlier `make packages`.
-    pull_policy: build
     # The sandbox's links and passkeys are for localhost:3008, so both sides need this port.
     ports: ["127.0.0.1:3008:3008"]
     read_only: true

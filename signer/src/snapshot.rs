@@ -13,7 +13,8 @@ use crate::{
     follower::{Follower, ReplayedState, TrustAnchor},
 };
 
-const FILE: &str = "snapshot";
+/// The subdirectory of the data directory that holds the snapshots.
+pub const DIRECTORY: &str = "snapshots";
 /// A new snapshot is due once the last one is this many entries behind. Replaying fewer takes only
 /// seconds.
 const MAX_MISSING_ENTRIES: u64 = 100_000;
@@ -25,7 +26,7 @@ fn context(pinned: &TrustAnchor) -> String {
 
 /// Reads the snapshot. Returns `None` unless there is one that this build of this signer wrote.
 pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<ReplayedState> {
-    let snapshot = sealer.read_snapshot(&directory.join(FILE), &context(pinned), |content| {
+    let snapshot = sealer.read_snapshot(&directory.join(DIRECTORY), &context(pinned), |content| {
         serde_json::from_reader(content).map_err(io::Error::from)
     });
     snapshot.unwrap_or_else(|error| {
@@ -38,7 +39,7 @@ pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<R
 pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), BoxError> {
     let replayed = follower.replayed()?;
     let context = context(follower.pinned());
-    sealer.write_snapshot(&directory.join(FILE), &context, |out| {
+    sealer.write_snapshot(&directory.join(DIRECTORY), &context, |out| {
         serde_json::to_writer(out, replayed).map_err(io::Error::from)
     })?;
     Ok(())

@@ -23,21 +23,22 @@ enum SnapshotTaskError {
 /// The file that holds a [`Snapshot`].
 #[derive(Clone)]
 pub struct SnapshotFile {
-    path: PathBuf,
+    directory: PathBuf,
     sealer: Arc<Sealer>,
 }
 
 impl SnapshotFile {
-    /// Names the file, which need not exist, and the sealer that encrypts it.
-    pub const fn new(path: PathBuf, sealer: Arc<Sealer>) -> Self {
-        Self { path, sealer }
+    /// Names the directory of all builds' snapshots, which need not exist, and the sealer that
+    /// authenticates them.
+    pub const fn new(directory: PathBuf, sealer: Arc<Sealer>) -> Self {
+        Self { directory, sealer }
     }
 
     /// Reads the snapshot. Returns `None` unless it was written by this build of this server.
     pub async fn read(&self) -> Option<Snapshot> {
-        let Self { path, sealer } = self.clone();
+        let Self { directory, sealer } = self.clone();
         let read = run_blocking(move || {
-            sealer.read_snapshot(&path, CONTEXT, |content| {
+            sealer.read_snapshot(&directory, CONTEXT, |content| {
                 serde_json::from_reader(content).map_err(io::Error::from)
             })
         });
@@ -59,10 +60,9 @@ impl SnapshotFile {
 
     /// Writes a snapshot that no bus holds, and hands it back. A failure is only logged.
     pub async fn save(&self, snapshot: Snapshot) -> Snapshot {
-        let Self { path, sealer } = self.clone();
+        let file = self.clone();
         let saving = spawn_blocking(move || {
-            let write = |out: &mut dyn io::Write| Ok(serde_json::to_writer(out, &snapshot)?);
-            if let Err(reason) = sealer.write_snapshot(&path, CONTEXT, write) {
+            if let Err(reason) = file.save_blocking(&snapshot) {
                 tracing::warn!(%reason, "can't write a snapshot, so the next start will take longer");
             }
             snapshot
@@ -70,9 +70,16 @@ impl SnapshotFile {
         saving.await.unwrap_or_default()
     }
 
+    /// Writes a snapshot that no bus holds, on the calling thread.
+    pub fn save_blocking(&self, snapshot: &Snapshot) -> Result<(), SnapshotError> {
+        let write = |out: &mut dyn io::Write| Ok(serde_json::to_writer(out, snapshot)?);
+        self.sealer.write_snapshot(&self.directory, CONTEXT, write)
+    }
+
     async fn write(&self, bus: Bus) -> Result<(), SnapshotTaskError> {
-        let Self { path, sealer } = self.clone();
-        let write = move || sealer.write_snapshot(&path, CONTEXT, |out| bus.write_snapshot(out));
+        let Self { directory, sealer } = self.clone();
+        let write =
+            move || sealer.write_snapshot(&directory, CONTEXT, |out| bus.write_snapshot(out));
         run_blocking(write).await
     }
 }
@@ -93,9 +100,10 @@ mod tests {
     #[tokio::test]
     async fn a_server_reads_only_a_snapshot_that_it_wrote() {
         let home = tempfile::tempdir().unwrap();
-        let path = home.path().join("snapshot");
+        let directory = home.path().join("snapshots");
+        let path = strongroom_secrets::snapshot_path(&directory).unwrap();
         let sealer = Sealer::create(home.path(), &Secret::new(b"p".to_vec())).unwrap();
-        let snapshots = SnapshotFile::new(path.clone(), Arc::new(sealer));
+        let snapshots = SnapshotFile::new(directory, Arc::new(sealer));
         assert!(snapshots.read().await.is_none());
         let bus = Bus::open(Arc::new(MemoryLog::default()), || strongroom_domain::Timestamp::EPOCH)
             .await

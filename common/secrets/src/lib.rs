@@ -68,7 +68,7 @@ pub use secret_file::{
     PrivateDirectoryError, SecretFileError, make_private_directory, read_binary_secret,
     read_new_passphrase, read_secret, read_secret_text,
 };
-pub use snapshot::SnapshotError;
+pub use snapshot::{SnapshotError, snapshot_path};
 pub use terminal::{LogOutput, NoEcho, outlive_terminal, terminal_size};
 
 #[cfg(test)]

@@ -4,10 +4,14 @@
 //! The format is plaintext content ‖ the content's SHA-256, sealed like a secret file ‖ the length
 //! of the sealed hash (u16, big-endian). Without the key, an attacker can't seal the hash of
 //! different content.
+//!
+//! Each build has its own file, named by its hash, so that a new build can prepare its snapshot while
+//! the old one is still running.
 
 use std::{
-    fs::File,
+    fs::{self, DirBuilder, File},
     io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Take, Write},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
@@ -49,17 +53,23 @@ pub enum SnapshotError {
 }
 
 impl Sealer {
-    /// Atomically replaces the snapshot at `path` with the output of `write`, bound to `context`
-    /// and to the running build. A crash leaves the old snapshot intact.
+    /// Atomically replaces the running build's snapshot in `directory` with the output of `write`,
+    /// bound to `context` and to that build. A crash leaves the old snapshot intact.
+    ///
+    /// Of the other builds' snapshots only the newest is kept, for an upgrade or its rollback.
     pub fn write_snapshot(
         &self,
-        path: &Path,
+        directory: &Path,
         context: &str,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<(), SnapshotError> {
+        let path = &snapshot_path(directory).map_err(read_error(directory))?;
         let purpose = with_build_hash(context).map_err(read_error(path))?;
-        // A service that is slow to stop gets killed, which can leave large drafts behind.
-        remove_drafts(path).map_err(read_error(path))?;
+        make_room(directory, path).map_err(|source| DurableFileError::Io {
+            step: "prepare",
+            path: directory.to_owned(),
+            source,
+        })?;
         let written = write_durably_by(path, IfExists::Replace, |file| {
             let mut hash = Sha256::new();
             let hashed = HashingIo { inner: &mut *file, hash: &mut hash };
@@ -74,16 +84,17 @@ impl Sealer {
         Ok(written?)
     }
 
-    /// Passes the snapshot at `path` to `read`, and returns the result only after verifying the
-    /// content. Returns `None` if there is no snapshot.
+    /// Passes the running build's snapshot in `directory` to `read`, and returns the result only
+    /// after verifying the content. Returns `None` if there is no snapshot.
     ///
     /// The file is read only once, because a faulty disk can return different data the second time.
     pub fn read_snapshot<T>(
         &self,
-        path: &Path,
+        directory: &Path,
         context: &str,
         read: impl FnOnce(Content<'_, '_>) -> io::Result<T>,
     ) -> Result<Option<T>, SnapshotError> {
+        let path = &snapshot_path(directory).map_err(read_error(directory))?;
         let file = match File::open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -107,6 +118,30 @@ impl Sealer {
         }
         parsed.map(Some).map_err(read_error(path))
     }
+}
+
+/// Returns the path of the running build's snapshot in `directory`. Fails if the executable can't be
+/// read.
+pub fn snapshot_path(directory: &Path) -> io::Result<PathBuf> {
+    Ok(directory.join(hex::encode(own_build_hash()?)))
+}
+
+/// Creates `directory`, and removes the files in it that no build will read again.
+fn make_room(directory: &Path, own: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    // A service that is slow to stop gets killed, which can leave large drafts behind.
+    remove_drafts(own)?;
+    let mut others = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let is_snapshot = hex::decode(entry.file_name().as_encoded_bytes()).is_ok();
+        if is_snapshot && entry.path() != own {
+            others.push((entry.metadata()?.modified()?, entry.path()));
+        }
+    }
+    others.sort();
+    others.pop();
+    others.iter().try_for_each(|(_, path)| remove_drafts(path).and_then(|()| fs::remove_file(path)))
 }
 
 /// Returns the length of the content, and the encrypted hash. `None` if the file is too short.

@@ -231,20 +231,22 @@ fn sealed_files_open_only_in_their_own_directory() {
 fn a_snapshot_is_read_only_unchanged_and_for_its_own_purpose() {
     let home = tempdir().unwrap();
     let other = tempdir().unwrap();
-    let path = home.path().join("snapshot");
+    let directory = home.path().join("snapshots");
+    let path = crate::snapshot_path(&directory).unwrap();
     let sealer = Sealer::create(home.path(), &secret("p")).unwrap();
     let read = |sealer: &Sealer, context| {
-        sealer.read_snapshot(&path, context, |mut content| {
+        sealer.read_snapshot(&directory, context, |mut content| {
             let mut text = String::new();
             content.read_to_string(&mut text).map(|_| text)
         })
     };
     assert!(read(&sealer, "log:1").unwrap().is_none(), "there is none yet");
-    let draft = home.path().join(".snapshot.1.draft");
+    fs::create_dir(&directory).unwrap();
+    let draft = directory.join(format!(".{}.1.draft", path.file_name().unwrap().display()));
     put(&draft, b"a part", 0o600);
     for text in ["an older state", "a state"] {
         let write = |out: &mut dyn io::Write| out.write_all(text.as_bytes());
-        sealer.write_snapshot(&path, "log:1", write).unwrap();
+        sealer.write_snapshot(&directory, "log:1", write).unwrap();
         assert_eq!(read(&sealer, "log:1").unwrap().as_deref(), Some(text));
     }
     assert!(!draft.exists(), "a crash left it");
@@ -263,6 +265,25 @@ fn a_snapshot_is_read_only_unchanged_and_for_its_own_purpose() {
         fs::write(&path, &bytes[..place]).unwrap();
         assert!(read(&sealer, "log:1").is_err(), "length {place}");
     }
+}
+
+/// The old build writes a snapshot when it stops, after the new one has prepared its own.
+#[test]
+fn a_snapshot_spares_the_newest_one_of_another_build() {
+    let home = tempdir().unwrap();
+    let directory = home.path().join("snapshots");
+    fs::create_dir(&directory).unwrap();
+    let [obsolete, prepared] = [("bb", 1), ("aa", 2)].map(|(build, second)| {
+        let path = directory.join(build.repeat(32));
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+        fs::File::create(&path).unwrap().set_modified(time).unwrap();
+        path
+    });
+    let sealer = Sealer::create(&home.path().join("keys"), &secret("p")).unwrap();
+    for _ in 0..2 {
+        sealer.write_snapshot(&directory, "log:1", |_| Ok(())).unwrap();
+    }
+    assert!(prepared.exists() && !obsolete.exists());
 }
 
 #[test]

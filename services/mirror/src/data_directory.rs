@@ -42,8 +42,8 @@ impl DataDirectory {
         self.0.join("webhooks.db")
     }
 
-    pub(crate) fn snapshot(&self) -> PathBuf {
-        self.0.join("snapshot")
+    pub(crate) fn snapshots(&self) -> PathBuf {
+        self.0.join("snapshots")
     }
 
     /// The newest witnessed checkpoint. It exists once the mirror has caught up for the first time.

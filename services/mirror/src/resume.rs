@@ -218,7 +218,7 @@ async fn truncate(
     // With the rollback's own position, a single abandoned entry would keep its messages. This way,
     // those of the last shared entry may be delivered again.
     outbox::rewind_after_rollback::<anyhow::Error>(&webhooks, &state, shared).await?;
-    remove_if_present(&directory.snapshot())?;
+    remove_if_present(&strongroom_secrets::snapshot_path(&directory.snapshots())?)?;
     remove_database(directory, &directory.read_model())?;
     remove_database(directory, &directory.log())?;
     let log = directory.open_log()?;

@@ -135,7 +135,7 @@ impl Mirror {
         let directory = DataDirectory::open(&config.data)?;
         let log = Arc::new(directory.open_log()?);
         let (state, sealer) = directory.open_state(&passphrase).await?;
-        let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
+        let snapshots = SnapshotFile::new(directory.snapshots(), Arc::clone(&sealer));
         let snapshot = snapshots.read().await;
         let replica = Replica::open(log, LogClock::new(clock::now), snapshot, &|_| ()).await?;
         let bus = replica.bus().clone();

@@ -235,9 +235,9 @@ impl DataDirectory {
         }
     }
 
-    /// Returns the path of the state snapshot, which speeds up startup. It can be deleted.
-    pub fn snapshot(&self) -> PathBuf {
-        self.0.join("snapshot")
+    /// Returns the directory of the state snapshots, which speed up startup. It can be deleted.
+    pub fn snapshots(&self) -> PathBuf {
+        self.0.join("snapshots")
     }
 
     /// Returns the path of the state that is kept outside the log, unless the log is on PostgreSQL.

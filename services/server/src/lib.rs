@@ -149,7 +149,7 @@ impl Server {
         AccessLog::open(config.access_log.as_deref(), &[])?;
         // A standby waits here until it acquires the log. The configuration was validated above, so
         // that mistakes surface now rather than at failover.
-        let snapshots = SnapshotFile::new(directory.snapshot(), Arc::clone(&sealer));
+        let snapshots = SnapshotFile::new(directory.snapshots(), Arc::clone(&sealer));
         let AcquiredLog { log, followed, lock } =
             Box::pin(acquire_log(&config, &directory, &snapshots)).await?;
         let (location, options) = (config.log_location(), config.log_options());

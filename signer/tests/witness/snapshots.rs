@@ -13,7 +13,7 @@ use strongroom_signer_testkit::LedgerExt as _;
 use crate::{home::*, steps::Steps as _};
 
 fn snapshot_path(home: &SignerHome) -> PathBuf {
-    home.directory().join("snapshot")
+    strongroom_secrets::snapshot_path(&home.directory().join(snapshot::DIRECTORY)).unwrap()
 }
 
 /// Has the signer read all of `ledger` and stop, then writes its snapshot.
@@ -57,7 +57,9 @@ fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
     // Correctly encrypted for this signer and log, but in a format that this build can't parse.
     let context = format!("signer:{}/log:{}", home.me, home.genesis());
     let older = |out: &mut dyn std::io::Write| out.write_all(br#"{"state":{}}"#);
-    home.sealer().write_snapshot(&snapshot_path(&home), &context, older).unwrap();
+    home.sealer()
+        .write_snapshot(&home.directory().join(snapshot::DIRECTORY), &context, older)
+        .unwrap();
     assert_eq!(home.follower().applied(), home.ledger.size(), "in an older format");
     fs::write(snapshot_path(&home), own).unwrap();
     assert_eq!(home.follower().applied(), 0);

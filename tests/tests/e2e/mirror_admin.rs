@@ -139,7 +139,8 @@ fn a_rollback_is_resumed_once_accepted(strongroom: &mut Deployment, mirror: &mut
     // What the worst moment for a crash leaves: the old log is deleted, and the new one is missing.
     mirror.stop();
     std::fs::copy(ended.join("halted"), mirror.data.join("halted")).unwrap();
-    for name in ["snapshot", "read-model.db", "log.db"] {
+    std::fs::remove_dir_all(mirror.data.join("snapshots")).unwrap();
+    for name in ["read-model.db", "log.db"] {
         std::fs::remove_file(mirror.data.join(name)).unwrap();
     }
     must(&mut mirror.command(&["resume"]));

@@ -34,10 +34,11 @@ pub use crate::pinned::TrustAnchor;
 use crate::{
     BoxError,
     arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
-    log_copy::{LogCopy, LogCopyError},
+    log_copy::{CopyAccess, CopyIndex, LogCopy, LogCopyError, VerifiedPrefix},
     pinned::{check_genesis, check_rollback},
     required_positions::RequiredPositions,
     roots::Roots,
+    signing_history::SigningHistory,
     witness_progress::WitnessProgress,
 };
 
@@ -60,9 +61,6 @@ pub enum FollowError {
     /// The log copy lacks entries that this signer cosigned.
     #[error("this signer cosigned {cosigned} entries, but its copy of the log has only {copied}")]
     Shorter { cosigned: u64, copied: u64 },
-    /// The snapshot belongs to a different log, or is ahead of the log copy.
-    #[error("the snapshot's last entry, number {0}, is not in this signer's copy of the log")]
-    Snapshot(Position),
     /// The follower has halted, for example because an entry violated a rule or a write failed.
     #[error("this signer has stopped following the log: {0}. Restart it to resume from disk")]
     Halted(Reason),
@@ -81,12 +79,29 @@ pub struct JournalState {
     pub arrivals: KnownArrivals,
 }
 
-/// The state derived from the entries so far, which is exactly the content of a snapshot.
+impl JournalState {
+    /// Reads what the journal records about the log, and takes its arrival times.
+    pub(crate) fn take_from(journal: &mut SigningHistory) -> Self {
+        let cosigned = journal.cosigned().clone();
+        Self {
+            acknowledged: journal.acknowledged(),
+            cosigned: cosigned.map(|tree| TreeHead { size: tree.size, root: tree.root }),
+            rolled_back: journal.rolled_back().cloned(),
+            arrivals: journal.take_known_arrivals(),
+        }
+    }
+}
+
+/// The content of a signer's snapshot.
+pub type FollowerSnapshot = (ReplayedState, CopyIndex);
+
+/// The state derived from the entries so far.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ReplayedState {
     verified: VerifiedState,
     required_positions: RequiredPositions,
     arrivals: Arrivals,
+    roots: Roots,
 }
 
 /// The verified log copy and the state derived from it.
@@ -95,7 +110,6 @@ pub struct Follower {
     replayed: ReplayedState,
     /// The last entry in the latest snapshot. The next startup applies only the entries after it.
     snapshot_end: Position,
-    roots: Roots,
     /// The newest cosignature of each witness.
     witness_progress: WitnessProgress,
     /// The rollback that this signer's operator accepted.
@@ -109,8 +123,8 @@ pub struct Follower {
 impl Follower {
     /// Opens the log copy at `path` and rebuilds the state from it.
     ///
-    /// Hashes are verified from the first entry, but only the entries after `snapshot` are applied
-    /// again. A snapshot of a different log, or one that is ahead of the copy, is ignored.
+    /// Only the entries after `snapshot` are read. A snapshot of a different log, or one that is
+    /// ahead of the copy, is ignored.
     ///
     /// # Errors
     ///
@@ -120,77 +134,54 @@ impl Follower {
         journal: JournalState,
         pinned: TrustAnchor,
         now: Timestamp,
-        snapshot: Option<ReplayedState>,
+        snapshot: Option<FollowerSnapshot>,
     ) -> Result<Self, FollowError> {
-        if let Some(snapshot) = snapshot {
-            match Self::replay_copy(path, journal.clone(), pinned.clone(), now, snapshot) {
-                Err(error @ FollowError::Snapshot(_)) => {
-                    tracing::warn!("{error}; replaying the whole log instead");
-                }
-                opened => return opened,
-            }
-        }
-        Self::replay_copy(path, journal, pinned, now, ReplayedState::default())
+        Self::open_with(CopyAccess::Exclusive, path, journal, pinned, now, snapshot)
     }
 
-    /// Reads the whole copy and applies the entries that `replayed` doesn't include yet.
+    /// Like [`Self::open`], with a choice of `access`.
     ///
-    /// | entries | work besides verifying hashes |
+    /// | entries | work |
     /// |---|---|
-    /// | up to the end of the snapshot | none: `replayed` includes them |
-    /// | from there to `acknowledged` | apply the rules; addresses and transactions were checked before |
-    /// | after both | apply the rules and check addresses and transactions, as for new entries |
-    ///
-    /// Wherever the `cosigned` tree ends, the copy must have the same root at that size.
-    fn replay_copy(
+    /// | up to the end of the snapshot | none |
+    /// | from there to `acknowledged` | verify hashes and apply the rules; addresses and transactions were checked before |
+    /// | after both | also check addresses and transactions, as for new entries |
+    pub(crate) fn open_with(
+        access: CopyAccess,
         path: &Path,
         journal: JournalState,
         pinned: TrustAnchor,
         now: Timestamp,
-        mut replayed: ReplayedState,
+        snapshot: Option<FollowerSnapshot>,
     ) -> Result<Self, FollowError> {
+        let resumed = snapshot.and_then(|snapshot| resume(path, &journal, snapshot));
+        let (mut replayed, prefix) = resumed.unwrap_or_default();
         let JournalState { acknowledged, cosigned, rolled_back, arrivals } = journal;
         // Time locks can count from an entry's arrival. Load the journal's times first; otherwise
         // every entry in the copy would appear to arrive now, and its time lock would restart.
         replayed.arrivals = replayed.arrivals.merge_journal(arrivals);
-        let snapshot_head = replayed.verified.head();
-        let mut roots = Roots::default();
-        // The copy's entry at the snapshot's position. A mismatch means the snapshot is of another
-        // log.
-        let mut copy_at_snapshot = Head::default();
-        let opened = LogCopy::open(path, acknowledged, |entry, leaf, payload| {
-            roots.push(leaf);
-            if entry.position == snapshot_head.position {
-                copy_at_snapshot = Head { position: entry.position, leaf };
-            }
-            if entry.position > snapshot_head.position {
-                if copy_at_snapshot != snapshot_head {
-                    return Err(FollowError::Snapshot(snapshot_head.position).into());
-                }
-                let recorded = read(entry, payload, leaf)?;
-                check_genesis(&recorded, &pinned)?;
-                check_rollback(&recorded, rolled_back.as_ref())?;
-                // Addresses and transactions up to the acknowledged entry were checked before the
-                // restart.
-                let is_new = entry.position > acknowledged.position;
-                let trust = if is_new { Trust::Nothing } else { Trust::Content };
-                replayed.apply(&recorded, trust, pinned.signer, now)?;
-            }
+        let snapshot_end = replayed.verified.head().position;
+        let replay = |entry: &EntryRef<'_>, leaf, payload: &[u8]| -> Result<(), BoxError> {
+            let recorded = read(entry, payload, leaf)?;
+            check_genesis(&recorded, &pinned)?;
+            check_rollback(&recorded, rolled_back.as_ref())?;
+            let is_new = entry.position > acknowledged.position;
+            let trust = if is_new { Trust::Nothing } else { Trust::Content };
+            replayed.apply(&recorded, trust, pinned.signer, now)?;
             // The copy must still contain the entries that this signer cosigned.
             match cosigned {
-                Some(tree) if tree.size == roots.head().size => Ok(check_cosigned(tree, &roots)?),
+                Some(tree) if tree.size == entry.position.get() => {
+                    Ok(check_cosigned(tree, &replayed.roots)?)
+                }
                 Some(_) | None => Ok(()),
             }
-        });
-        // Takes precedence over other errors, so that `open` can retry without the snapshot.
-        if copy_at_snapshot != snapshot_head {
-            return Err(FollowError::Snapshot(snapshot_head.position));
-        }
-        let opened = opened?;
+        };
+        let opened = LogCopy::open_after(path, prefix, access, acknowledged, replay)?;
         // The journal's times apply only to the copy. Later entries arrive when they are received.
         replayed.arrivals.opened();
-        if let Some(tree) = cosigned.filter(|tree| tree.size > roots.head().size) {
-            return Err(FollowError::Shorter { cosigned: tree.size, copied: roots.head().size });
+        let copied = replayed.roots.head().size;
+        if let Some(tree) = cosigned.filter(|tree| tree.size > copied) {
+            return Err(FollowError::Shorter { cosigned: tree.size, copied });
         }
         if opened.cut > 0 {
             tracing::warn!(
@@ -201,8 +192,7 @@ impl Follower {
         Ok(Self {
             copy: opened.copy,
             replayed,
-            snapshot_end: snapshot_head.position,
-            roots,
+            snapshot_end,
             witness_progress: WitnessProgress::default(),
             rolled_back,
             pinned,
@@ -211,10 +201,10 @@ impl Follower {
         })
     }
 
-    /// Returns the state to store in a snapshot. Fails if the follower has halted.
-    pub fn replayed(&self) -> Result<&ReplayedState, FollowError> {
+    /// Returns what a [`FollowerSnapshot`] stores. Fails if the follower has halted.
+    pub fn snapshot(&self) -> Result<(&ReplayedState, &CopyIndex), FollowError> {
         self.check_running()?;
-        Ok(&self.replayed)
+        Ok((&self.replayed, self.copy.index()))
     }
 
     /// Returns how many entries follow the latest snapshot. The next startup must apply them again.
@@ -332,7 +322,6 @@ impl Follower {
         if let Err(violation) = applied {
             return Err(self.halt(violation_reason(violation)));
         }
-        self.roots.push(recorded.head.leaf);
         if recorded.events.iter().any(|(_, event)| changes_witnesses(event)) {
             self.witness_progress.clear();
         }
@@ -361,7 +350,7 @@ impl Follower {
 
     /// Returns the log's recent Merkle roots, for comparison with checkpoints.
     pub const fn roots(&self) -> &Roots {
-        &self.roots
+        &self.replayed.roots
     }
 
     /// Returns whether the next entry must be the rollback that this signer's operator accepted.
@@ -481,16 +470,38 @@ impl ReplayedState {
         this_signer: SignerId,
         arrived_at: Timestamp,
     ) -> Result<(), Violation> {
-        let Self { verified, required_positions, arrivals } = self;
+        let Self { verified, required_positions, arrivals, roots } = self;
         let note = |state: &State, event: RecordedEvent<'_>| {
             required_positions.record(event, state);
             arrivals.track(event, state, this_signer, arrived_at);
         };
         match trust {
-            Trust::Nothing => accept(verified, recorded, note),
-            Trust::Content => verified.extend_each(recorded, |_, _, _, _| Ok(()), note),
+            Trust::Nothing => accept(verified, recorded, note)?,
+            Trust::Content => verified.extend_each(recorded, |_, _, _, _| Ok(()), note)?,
         }
+        roots.push(recorded.head.leaf);
+        Ok(())
     }
+}
+
+/// Returns a snapshot's state and the part of the copy that it covers. Returns `None` if the copy or
+/// the journal contradicts it, as after a rollback, so that a full replay decides which is wrong.
+fn resume(
+    path: &Path,
+    journal: &JournalState,
+    (replayed, index): FollowerSnapshot,
+) -> Option<(ReplayedState, VerifiedPrefix)> {
+    let last = replayed.verified.head();
+    // A tree that is too old for `roots` is a prefix of the acknowledged entries, which are checked.
+    let contradicts =
+        |tree: TreeHead| replayed.roots.at(tree.size).is_some_and(|at| at != tree.root);
+    let prefix = VerifiedPrefix::find(path, index, last, journal.acknowledged)
+        .filter(|_| !journal.cosigned.is_some_and(contradicts));
+    if prefix.is_none() {
+        let position = last.position;
+        tracing::warn!(%position, "the snapshot doesn't match the log copy; replaying the whole log");
+    }
+    Some((replayed, prefix?))
 }
 
 /// Reads and fully verifies the log copy in a signer's directory, starting at the pinned genesis.

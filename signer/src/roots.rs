@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use serde::{Deserialize, Serialize};
 use strongroom_eventlog::{Digest, Frontier, TreeHead};
 
 /// The number of leaves between stored frontiers, which bounds the work of recomputing a root.
@@ -15,7 +16,7 @@ const STEP: u64 = 256;
 const STEPS: usize = 33;
 
 /// A sliding window over the log's Merkle tree that covers at least the last 8192 sizes.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Roots {
     /// One frontier per [`STEP`] leaves, oldest first.
     steps: VecDeque<Frontier>,

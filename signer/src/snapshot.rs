@@ -1,8 +1,8 @@
 //! Snapshots of the state derived from the log, which spare the signer a full replay at startup.
 //!
 //! The signer writes a snapshot at startup or shutdown when one is due, and ignores any that it
-//! didn't write itself. It still verifies the hashes of the whole log copy, which must contain the
-//! snapshot's last entry ([`Follower::open`]).
+//! didn't write itself. The log copy must contain the snapshot's last entry, and only the later ones
+//! are read ([`Follower::open`]).
 
 use std::{io, path::Path};
 
@@ -10,7 +10,7 @@ use strongroom_secrets::Sealer;
 
 use crate::{
     BoxError,
-    follower::{Follower, ReplayedState, TrustAnchor},
+    follower::{Follower, FollowerSnapshot, TrustAnchor},
 };
 
 /// The subdirectory of the data directory that holds the snapshots.
@@ -25,7 +25,7 @@ fn context(pinned: &TrustAnchor) -> String {
 }
 
 /// Reads the snapshot. Returns `None` unless there is one that this build of this signer wrote.
-pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<ReplayedState> {
+pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<FollowerSnapshot> {
     let snapshot = sealer.read_snapshot(&directory.join(DIRECTORY), &context(pinned), |content| {
         serde_json::from_reader(content).map_err(io::Error::from)
     });
@@ -37,10 +37,10 @@ pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<R
 
 /// Writes a snapshot of the follower's state. Fails if the follower has halted.
 pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), BoxError> {
-    let replayed = follower.replayed()?;
+    let snapshot = follower.snapshot()?;
     let context = context(follower.pinned());
     sealer.write_snapshot(&directory.join(DIRECTORY), &context, |out| {
-        serde_json::to_writer(out, replayed).map_err(io::Error::from)
+        serde_json::to_writer(out, &snapshot).map_err(io::Error::from)
     })?;
     Ok(())
 }

@@ -17,7 +17,7 @@ use strongroom_domain::{Command, Head, Position, Timestamp};
 use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
-    follower::{FollowError, Follower, JournalState, ReplayedState, TrustAnchor},
+    follower::{FollowError, Follower, FollowerSnapshot, JournalState, TrustAnchor},
     journal::{Journal, JournalError},
     log_copy::LogCopyError,
     signing_history::SigningHistory,
@@ -97,7 +97,7 @@ impl RecordedFiles {
     /// Like [`Self::follow`], but may start from a snapshot, and returns the follower.
     fn follow_from(
         &self,
-        snapshot: Option<ReplayedState>,
+        snapshot: Option<FollowerSnapshot>,
         bytes: &[u8],
         acknowledged: Head,
     ) -> Result<Follower, FollowError> {
@@ -131,7 +131,7 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 fn continuing_from_snapshots_equals_applying_every_entry() {
     let life = RecordedFiles::load();
     let written =
-        |follower: &Follower| serde_json::to_string(follower.replayed().unwrap()).unwrap();
+        |follower: &Follower| serde_json::to_string(&follower.snapshot().unwrap()).unwrap();
     let mut snapshot: Option<String> = None;
     for (end, head) in &life.ends {
         let before = snapshot.as_deref().map(|text| serde_json::from_str(text).unwrap());

@@ -48,7 +48,6 @@ use strongroom_domain::{
     signer::BuildReport,
     transfer::Transfer,
 };
-use strongroom_eventlog::TreeHead;
 use strongroom_keystore::{Kms, pkcs11::TimedHsm};
 use strongroom_secrets::{Sealer, own_build_hash};
 use strongroom_vault::Vault;
@@ -176,13 +175,7 @@ impl Signer {
         if let Some(certificate) = signing_history.rolled_back() {
             rollback::finish(&copy_path, certificate, signing_history.acknowledged())?;
         }
-        let cosigned = signing_history.cosigned().clone();
-        let journal = JournalState {
-            acknowledged: signing_history.acknowledged(),
-            cosigned: cosigned.map(|tree| TreeHead { size: tree.size, root: tree.root }),
-            rolled_back: signing_history.rolled_back().cloned(),
-            arrivals: signing_history.take_known_arrivals(),
-        };
+        let journal = JournalState::take_from(&mut signing_history);
         // A clock that was set back must not make entries look older than they are.
         let read_at = opened_at.max(journal.arrivals.latest);
         let snapshot = snapshot::read(&directory, &sealer, &pinned);
@@ -195,6 +188,10 @@ impl Signer {
         let state = follower.verified()?.state();
         signing_history.retain(|id| !state.has_ended(id));
         let halt_view = Mutex::new(halts::HaltView::new(state));
+        // An air-gapped signer's log goes to its custodians' screen.
+        if state.governance.in_force().is_ok_and(|governance| !governance.is_offline(id)) {
+            tracing::info!(replayed = follower.applied(), head = %follower.head(), "opened the log copy");
+        }
         snapshot::write_if_due(&directory, &sealer, &mut follower);
         Ok(Self {
             identity,
@@ -479,7 +476,7 @@ impl From<FollowError> for SignerRequestError {
     fn from(error: FollowError) -> Self {
         match error {
             FollowError::Refused(refusal) => Self::Refused(refusal),
-            FollowError::Copy(_) | FollowError::Shorter { .. } | FollowError::Snapshot(_) => {
+            FollowError::Copy(_) | FollowError::Shorter { .. } => {
                 corrupt(reasons::signer_log_copy_failed().with_diagnostic(error))
             }
             FollowError::Halted(reason) => Self::Corrupt(reason, None),

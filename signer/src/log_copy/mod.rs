@@ -14,6 +14,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use serde::{Deserialize, Serialize};
 use strongroom_eventlog::{
     ChainError, Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, ExportReader, ExportWriter, RawEntry},
@@ -68,16 +69,16 @@ pub struct LogCopy {
     path: PathBuf,
     file: File,
     chain: HashChain,
-    offsets: Offsets,
+    index: CopyIndex,
     /// Verified entries that are not on disk yet.
     staged: ExportWriter<Vec<u8>>,
-    /// Whether a write has failed.
+    /// Whether a write has failed, or the copy was opened read-only.
     stopped: bool,
 }
 
 /// A sparse index of file offsets, so that a page can be read without scanning from the start.
-#[derive(Default)]
-struct Offsets {
+#[derive(Default, Serialize, Deserialize)]
+pub struct CopyIndex {
     /// The offset of the first entry and of every [`PAGE_ENTRIES`]th entry after it.
     pages: Vec<u64>,
     entries: u64,
@@ -85,7 +86,9 @@ struct Offsets {
     end: u64,
 }
 
-impl Offsets {
+type FileEntries = ExportReader<BufReader<File>>;
+
+impl CopyIndex {
     fn push(&mut self, entry: &[u8], payload: &[u8]) {
         if self.entries.is_multiple_of(PAGE_ENTRIES) {
             self.pages.push(self.end);
@@ -93,6 +96,68 @@ impl Offsets {
         self.entries = self.entries.saturating_add(1);
         self.end = self.end.saturating_add(bytes_on_disk(entry, payload));
     }
+
+    /// Opens the file at the page that contains the entry after position `after`. Returns the
+    /// page's offset and entries, or `None` if the index has no such page.
+    fn page(&self, path: &Path, after: u64) -> Result<Option<(u64, FileEntries)>, LogCopyError> {
+        let page = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
+        let Some(&offset) = self.pages.get(page) else { return Ok(None) };
+        let mut file = File::open(path).map_err(failure("open", path))?;
+        file.seek(SeekFrom::Start(offset)).map_err(failure("read", path))?;
+        Ok(Some((offset, ExportReader::new(BufReader::new(file)))))
+    }
+
+    /// Looks for `head` in the file, reading at most one page. Returns a verifier that continues
+    /// after it, and the offset at which it ends.
+    fn locate(&self, path: &Path, head: Head) -> Option<(HashChain, u64)> {
+        let Some(previous) = head.position.previous() else { return Some((HashChain::start(), 0)) };
+        let (mut end, mut reader) = self.page(path, previous.get()).ok()??;
+        let mut pair = RawEntry::default();
+        for _ in 0..=previous.get() % PAGE_ENTRIES {
+            reader.read(&mut pair).ok().filter(|is_read| *is_read)?;
+            end = end.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
+        }
+        let leaf = EntryRef::parse(&pair.entry).ok()?.prev;
+        let mut chain = HashChain::resume(Head { position: previous, leaf });
+        chain.extend(&pair.entry, &pair.payload).ok()?;
+        (chain.head() == head).then_some((chain, end))
+    }
+}
+
+/// The part of a log copy that was verified earlier, and that opening the copy skips.
+pub struct VerifiedPrefix {
+    chain: HashChain,
+    index: CopyIndex,
+}
+
+impl Default for VerifiedPrefix {
+    /// Returns the empty prefix, with which the whole file is verified.
+    fn default() -> Self {
+        Self { chain: HashChain::start(), index: CopyIndex::default() }
+    }
+}
+
+impl VerifiedPrefix {
+    /// Returns the prefix that ends with `last`, from an authenticated snapshot's `index`.
+    ///
+    /// Returns `None` unless the file has `last` where the index says, and also has `acknowledged`
+    /// if that comes earlier. Other entries aren't read, so damage to them goes unnoticed.
+    pub fn find(path: &Path, index: CopyIndex, last: Head, acknowledged: Head) -> Option<Self> {
+        let (chain, end) = index.locate(path, last)?;
+        let is_acknowledged_later = acknowledged == last || acknowledged.position > last.position;
+        let agrees = is_acknowledged_later || index.locate(path, acknowledged).is_some();
+        (end == index.end && agrees).then_some(Self { chain, index })
+    }
+}
+
+/// How a log copy is opened.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CopyAccess {
+    /// The caller holds the journal's lock. The file is read to its end, and can be appended to.
+    Exclusive,
+    /// The signer may be running. The file is only read, and only up to the acknowledged head,
+    /// because later entries may not be durable.
+    ReadOnly,
 }
 
 /// The result of [`LogCopy::open`].
@@ -120,16 +185,29 @@ impl LogCopy {
     pub fn open(
         path: &Path,
         acknowledged: Head,
+        apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), BoxError>,
+    ) -> Result<OpenedLogCopy, LogCopyError> {
+        let prefix = VerifiedPrefix::default();
+        Self::open_after(path, prefix, CopyAccess::Exclusive, acknowledged, apply)
+    }
+
+    /// Like [`Self::open`], but reads only the entries after `prefix`.
+    pub fn open_after(
+        path: &Path,
+        prefix: VerifiedPrefix,
+        access: CopyAccess,
+        acknowledged: Head,
         mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), BoxError>,
     ) -> Result<OpenedLogCopy, LogCopyError> {
-        let file = OpenOptions::new().read(true).append(true).open(path);
+        let VerifiedPrefix { mut chain, mut index } = prefix;
+        let is_exclusive = access == CopyAccess::Exclusive;
+        let file = OpenOptions::new().read(true).append(is_exclusive).open(path);
         let mut file = file.map_err(failure("open", path))?;
         let length = file.metadata().map_err(failure("open", path))?.len();
+        file.seek(SeekFrom::Start(index.end)).map_err(failure("read", path))?;
         let mut reader = ExportReader::new(BufReader::new(&mut file));
-        let mut chain = HashChain::start();
         let mut pair = RawEntry::default();
-        let mut offsets = Offsets::default();
-        loop {
+        while is_exclusive || chain.head().position < acknowledged.position {
             let verified = match reader.read(&mut pair) {
                 Ok(false) => break,
                 Ok(true) => chain.extend(&pair.entry, &pair.payload).map_err(LogCopyError::from),
@@ -149,18 +227,19 @@ impl LogCopy {
             if position == acknowledged.position && chain.head() != acknowledged {
                 return Err(LogCopyError::Forked { actual: chain.head(), acknowledged });
             }
-            offsets.push(&pair.entry, &pair.payload);
+            index.push(&pair.entry, &pair.payload);
         }
-        let end = offsets.end;
+        let end = index.end;
         if chain.head().position < acknowledged.position {
             return Err(LogCopyError::Short { actual: chain.head(), acknowledged });
         }
-        let cut = length.saturating_sub(end);
+        let cut = if is_exclusive { length.saturating_sub(end) } else { 0 };
         if cut > 0 {
             file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
         }
         let staged = ExportWriter::new(Vec::new());
-        let copy = Self { path: path.to_owned(), file, chain, offsets, staged, stopped: false };
+        let copy =
+            Self { path: path.to_owned(), file, chain, index, staged, stopped: !is_exclusive };
         Ok(OpenedLogCopy { copy, cut })
     }
 
@@ -202,6 +281,11 @@ impl LogCopy {
         self.chain.head()
     }
 
+    /// Returns the index of all verified entries, whether committed or not.
+    pub const fn index(&self) -> &CopyIndex {
+        &self.index
+    }
+
     /// Verifies the next entry's hashes and stages it in memory until [`Self::commit`].
     ///
     /// An invalid entry changes nothing. Staging can't be undone: a caller that rejects the entry
@@ -224,20 +308,17 @@ impl LogCopy {
             self.stopped = true;
             return Err(error.into());
         }
-        self.offsets.push(entry, payload);
+        self.index.push(entry, payload);
         Ok(parsed)
     }
 
     /// Reads a page of committed entries, starting after position `after`. It is empty only at the
     /// end of the log.
     pub(crate) fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
-        let index = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
-        let Some(offset) = self.offsets.pages.get(index) else { return Ok(Vec::new()) };
-        let mut file = File::open(&self.path).map_err(failure("open", &self.path))?;
-        file.seek(SeekFrom::Start(*offset)).map_err(failure("read", &self.path))?;
+        let Some((_, reader)) = self.index.page(&self.path, after)? else { return Ok(Vec::new()) };
         let mut page = Vec::new();
         let mut bytes = 0_u64;
-        for (number, pair) in (0..PAGE_ENTRIES).zip(ExportReader::new(BufReader::new(file))) {
+        for (number, pair) in (0..PAGE_ENTRIES).zip(reader) {
             let pair = pair?;
             if number >= after % PAGE_ENTRIES {
                 bytes = bytes.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));

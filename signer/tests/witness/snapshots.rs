@@ -7,7 +7,10 @@ use std::{fs, path::PathBuf};
 
 use strongroom_domain::Command;
 use strongroom_domain_testkit::TestLedger;
-use strongroom_signer::{rollback::roll_back, snapshot};
+use strongroom_signer::{
+    follower::FollowError, handlers::StartError, journal::Journal, log_copy::LogCopyError,
+    rollback::roll_back, signing_history::SigningHistory, snapshot,
+};
 use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
@@ -83,4 +86,23 @@ fn a_snapshot_of_rolled_back_entries_is_ignored() {
     signer.close().unwrap();
     drop(signer);
     assert_eq!(home.follower().applied(), ledger.size(), "the copy has other entries there");
+}
+
+#[test]
+fn a_snapshot_is_ignored_if_the_journal_acknowledges_another_history() {
+    let mut home = SignerHome::connected();
+    let mut fork = home.ledger.clone();
+    home.ledger.grow(3);
+    stop(&home, &home.ledger);
+    fork.advance(1);
+    fork.grow(1);
+    let journal = home.directory().join("journal");
+    fs::remove_file(&journal).unwrap();
+    Journal::create(&journal).unwrap();
+    SigningHistory::open(&journal).unwrap().acknowledge(fork.state.head).unwrap();
+    let opened = home.try_open();
+    assert!(matches!(
+        opened,
+        Err(StartError::Follow(FollowError::Copy(LogCopyError::Forked { .. })))
+    ));
 }

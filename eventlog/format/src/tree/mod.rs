@@ -40,7 +40,7 @@ impl TreeHead {
 
 /// The roots of the full subtrees along a tree's right edge, which suffice to compute the root and
 /// to append leaves.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frontier {
     size: u64,
     /// One subtree root for each set bit of `size`, largest subtree first.

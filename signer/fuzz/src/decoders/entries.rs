@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use strongroom_domain::{RecordedEntry, SignerId, State, decide};
 use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
-use strongroom_signer::follower::{Follower, JournalState, ReplayedState, TrustAnchor};
+use strongroom_signer::follower::{Follower, FollowerSnapshot, JournalState, TrustAnchor};
 
 /// The recorded log from which the `entry` target's seeds were taken.
 const LOG: &str = include_str!("../../../tests/life/log.jsonl");
@@ -50,7 +50,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
 
 /// A signer parses its snapshot before checking the hash, so the parser must tolerate any input.
 pub(super) fn snapshot(bytes: &[u8]) -> bool {
-    serde_json::from_reader::<_, ReplayedState>(bytes).is_ok()
+    serde_json::from_reader::<_, FollowerSnapshot>(bytes).is_ok()
 }
 
 /// Returns a seed: the snapshot of a signer that has replayed the recorded log.
@@ -66,5 +66,5 @@ pub fn snapshot_seed() -> Vec<u8> {
     };
     let now = log.last().unwrap().time;
     let follower = Follower::open(copy.path(), JournalState::default(), pinned, now, None).unwrap();
-    serde_json::to_vec(follower.replayed().unwrap()).unwrap()
+    serde_json::to_vec(&follower.snapshot().unwrap()).unwrap()
 }

@@ -24,8 +24,10 @@ use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal}
 use strongroom_signer::{
     BoxError,
     handlers::{Signer, SignerParts},
+    identity::Identity,
     rollback,
     signing_history::SigningHistory,
+    snapshot::{self, PreparedSnapshot},
     transport::{HaltPort, Limits, PinnedServers, Server},
 };
 use zeroizing_alloc::ZeroAlloc;
@@ -65,6 +67,12 @@ enum Command {
     /// Run the signer until SIGTERM or SIGINT.
     #[command(after_help = "Example:\n  strongroom-signer run")]
     Run(SignerConfigFile),
+    /// Write a snapshot, so that the next start is fast.
+    ///
+    /// Works while the signer runs. A snapshot is valid only for the build that wrote it, so run
+    /// the new build's `prepare` before an upgrade.
+    #[command(after_help = "Example:\n  strongroom-signer prepare")]
+    Prepare(Prepare),
     /// Show how far the log has been verified and cosigned.
     ///
     /// Works while the signer runs.
@@ -163,6 +171,15 @@ enum HsmCommand {
 }
 
 #[derive(Args)]
+struct Prepare {
+    #[command(flatten)]
+    file: SignerConfigFile,
+    /// Ignore the last snapshot, and verify the hashes of the whole log copy
+    #[arg(long)]
+    all: bool,
+}
+
+#[derive(Args)]
 struct Rollback {
     #[command(flatten)]
     directory: SignerDirectory,
@@ -206,6 +223,7 @@ impl Command {
             Self::Share(_) | Self::Airgap(_) => true,
             Self::Trust(_)
             | Self::Run(_)
+            | Self::Prepare(_)
             | Self::Status(_)
             | Self::VerifyAddress(_)
             | Self::Hsm(_)
@@ -219,6 +237,7 @@ impl Command {
             Self::Init(arguments) => console::setup::init(arguments, printer),
             Self::Trust(arguments) => console::setup::pin(arguments, printer),
             Self::Run(file) => serve(file),
+            Self::Prepare(arguments) => prepare(arguments, printer),
             Self::Status(directory) => status(directory, printer),
             Self::VerifyAddress(arguments) => console::address::address(arguments, printer),
             Self::Share(ShareCommand::Backup(arguments)) => console::backup::backup(arguments),
@@ -261,6 +280,21 @@ fn roll_back(arguments: &Rollback, printer: ResultPrinter) -> Result<(), BoxErro
     let from = certificate.rollback.from.position;
     let text = format!("the log continues from entry {from}; {cut} bytes of the copy were removed");
     printer.print(&json!({ "position": from, "removed_bytes": cut }), &text)
+}
+
+fn prepare(arguments: &Prepare, printer: ResultPrinter) -> Result<(), BoxError> {
+    let config = arguments.file.read_as_owner()?;
+    let data = &config.data;
+    let genesis = pinned_genesis(data)?;
+    let source = config.key_stores()?.source(&config.sealing)?;
+    let (identity, sealer) = Identity::open_under(data, &source)?;
+    let pinned = identity.pinned(genesis);
+    let earlier = if arguments.all { None } else { snapshot::read(data, &sealer, &pinned) };
+    let PreparedSnapshot { head, replayed } =
+        snapshot::prepare(data, &sealer, pinned, earlier, console::now)?;
+    let text =
+        format!("replayed {replayed} entries, and wrote a snapshot at entry {}", head.position);
+    printer.print(&json!({ "head": head, "replayed": replayed }), &text)
 }
 
 fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), BoxError> {

@@ -2,15 +2,18 @@
 //!
 //! The signer writes a snapshot at startup or shutdown when one is due, and ignores any that it
 //! didn't write itself. The log copy must contain the snapshot's last entry, and only the later ones
-//! are read ([`Follower::open`]).
+//! are read ([`Follower::open`]). [`prepare`] writes a snapshot while the signer runs.
 
 use std::{io, path::Path};
 
+use strongroom_domain::{Head, Timestamp};
 use strongroom_secrets::Sealer;
 
 use crate::{
     BoxError,
-    follower::{Follower, FollowerSnapshot, TrustAnchor},
+    follower::{Follower, FollowerSnapshot, JournalState, TrustAnchor},
+    log_copy::CopyAccess,
+    signing_history::SigningHistory,
 };
 
 /// The subdirectory of the data directory that holds the snapshots.
@@ -43,6 +46,40 @@ pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(
         serde_json::to_writer(out, &snapshot).map_err(io::Error::from)
     })?;
     Ok(())
+}
+
+/// The outcome of [`prepare`].
+#[derive(Clone, Copy, Debug)]
+pub struct PreparedSnapshot {
+    /// The snapshot's last entry.
+    pub head: Head,
+    /// The number of entries that were verified and applied.
+    pub replayed: u64,
+}
+
+/// Replays the log copy from `earlier`, or else from its first entry, and writes a snapshot at the
+/// last entry that the journal acknowledges. Takes no lock and changes no other file, so the signer
+/// can keep running.
+///
+/// # Errors
+///
+/// Fails if the journal or the entries that are read are corrupt, or the snapshot can't be written.
+pub fn prepare(
+    directory: &Path,
+    sealer: &Sealer,
+    pinned: TrustAnchor,
+    earlier: Option<FollowerSnapshot>,
+    clock: fn() -> Timestamp,
+) -> Result<PreparedSnapshot, BoxError> {
+    let journal = SigningHistory::open_read_only(&directory.join("journal"));
+    let journal = JournalState::take_from(&mut journal?);
+    // The last entries may have no arrival mark yet, and then count as arriving now. Read before the
+    // journal, the clock could predate their true arrival, which would shorten a time lock.
+    let now = clock();
+    let copy = directory.join("log.jsonl");
+    let follower = Follower::open_with(CopyAccess::ReadOnly, &copy, journal, pinned, now, earlier)?;
+    write(directory, sealer, &follower)?;
+    Ok(PreparedSnapshot { head: follower.head(), replayed: follower.applied() })
 }
 
 /// Writes a snapshot if the next startup would otherwise be slow. The log copy must be committed

@@ -283,7 +283,10 @@ impl Arrivals {
     /// Returns `true` if a limit or cooling-off period must count from the entry's arrival rather
     /// than its timestamp.
     fn counts_from_arrival(&self, wait: &WaitingTime, now: Timestamp) -> bool {
-        wait.is_late() && wait.position > self.trusted && !is_beyond_retention(wait.arrived_by, now)
+        // Only a replay meets entries that are too old to matter. A clock that is far ahead must not
+        // drop others, because a snapshot would make that permanent.
+        let is_obsolete = is_beyond_retention(wait.arrived_by, now.min(self.latest));
+        wait.is_late() && wait.position > self.trusted && !is_obsolete
     }
 
     /// Accepts the server's timestamps up to `position`, except for the time locks of transfers.

@@ -148,17 +148,28 @@ impl SignerHome {
 
     /// Loads the stopped signer's snapshot and log copy, as it does at startup.
     pub(crate) fn follower(&self) -> Follower {
-        let (identity, sealer) = Identity::open(self.directory(), &passphrase()).unwrap();
+        let (pinned, sealer) = self.unlock();
         let journal = SigningHistory::open(&self.directory().join("journal")).unwrap();
         let state =
             JournalState { acknowledged: journal.acknowledged(), ..JournalState::default() };
-        let identity_key = identity.identity_key();
-        let witness_key = identity.witness_key();
-        let genesis = self.genesis();
-        let signer = self.me;
-        let pinned = TrustAnchor { genesis, signer, identity_key, witness_key };
         let snapshot = snapshot::read(self.directory(), &sealer, &pinned);
         Follower::open(&self.copy(), state, pinned, clock(), snapshot).unwrap()
+    }
+
+    /// Runs `prepare`, which ignores the last snapshot if `is_all` is set.
+    pub(crate) fn prepare(
+        &self,
+        is_all: bool,
+        clock: fn() -> Timestamp,
+    ) -> Result<snapshot::PreparedSnapshot, strongroom_signer::BoxError> {
+        let (pinned, sealer) = self.unlock();
+        let earlier = snapshot::read(self.directory(), &sealer, &pinned).filter(|_| !is_all);
+        snapshot::prepare(self.directory(), &sealer, pinned, earlier, clock)
+    }
+
+    fn unlock(&self) -> (TrustAnchor, Sealer) {
+        let (identity, sealer) = Identity::open(self.directory(), &passphrase()).unwrap();
+        (identity.pinned(self.genesis()), sealer)
     }
 
     /// The sealer that encrypts the signer's files.

@@ -6,7 +6,7 @@
 use std::{fs, path::PathBuf};
 
 use strongroom_domain::Command;
-use strongroom_domain_testkit::TestLedger;
+use strongroom_domain_testkit::{TestLedger, names::clock};
 use strongroom_signer::{
     follower::FollowError, handlers::StartError, journal::Journal, log_copy::LogCopyError,
     rollback::roll_back, signing_history::SigningHistory, snapshot,
@@ -94,7 +94,7 @@ fn a_snapshot_is_ignored_if_the_journal_acknowledges_another_history() {
     let mut fork = home.ledger.clone();
     home.ledger.grow(3);
     stop(&home, &home.ledger);
-    fork.advance(1);
+    fork.wait(1);
     fork.grow(1);
     let journal = home.directory().join("journal");
     fs::remove_file(&journal).unwrap();
@@ -105,4 +105,37 @@ fn a_snapshot_is_ignored_if_the_journal_acknowledges_another_history() {
         opened,
         Err(StartError::Follow(FollowError::Copy(LogCopyError::Forked { .. })))
     ));
+}
+
+#[test]
+fn a_snapshot_is_prepared_beside_the_running_signer_up_to_its_acknowledged_entry() {
+    let mut home = SignerHome::connected();
+    home.ledger.grow(3);
+    let signer = home.reader();
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
+    // The signer is in the middle of a write.
+    let whole = fs::read(home.copy()).unwrap();
+    let torn = [&whole, &b"{\"pos"[..]].concat();
+    fs::write(home.copy(), &torn).unwrap();
+    let prepared = home.prepare(false, clock).unwrap();
+    assert_eq!((prepared.head, prepared.replayed), (home.ledger.state.head, home.ledger.size()));
+    assert_eq!(fs::read(home.copy()).unwrap(), torn);
+    assert_eq!(home.prepare(false, clock).unwrap().replayed, 0);
+    drop(signer);
+    assert_eq!(home.follower().applied(), 0);
+    // The roots and the offsets came from the snapshot.
+    let cosigned_size = home.ledger.size();
+    home.ledger.grow(2);
+    cosigned(send_request(&home.reader(), &home.ledger.cosign(cosigned_size)));
+    assert_eq!(home.prepare(true, clock).unwrap().head, home.ledger.state.head);
+}
+
+#[test]
+fn only_prepare_all_reads_the_entries_before_the_snapshot() {
+    let home = stopped();
+    let copy = fs::read_to_string(home.copy()).unwrap();
+    fs::write(home.copy(), copy.replacen("test-house", "test-mouse", 1)).unwrap();
+    assert_eq!(home.follower().applied(), 0);
+    home.prepare(false, clock).unwrap();
+    home.prepare(true, clock).unwrap_err();
 }

@@ -107,6 +107,14 @@ impl Projections {
         Self::open_with(path.as_ref(), Some(cache_kib))
     }
 
+    /// Opens the read model that [`Self::open`] will put in place of the one at `path`, so that a
+    /// new build can fill it while the old one is running. Returns `None` unless there is one at
+    /// `path` that has a different [`FORMAT`](crate::FORMAT).
+    pub fn open_successor(path: &Path) -> Result<Option<Self>, OpenError> {
+        let is_outdated = matches!(schema::reader(path), Err(OpenError::Format { .. }));
+        is_outdated.then(|| Self::open(schema::successor(path))).transpose()
+    }
+
     fn open_with(path: &Path, cache_kib: Option<u32>) -> Result<Self, OpenError> {
         let writer = schema::writer(path)?;
         // Each commit empties the readers' caches, so the writer gets most of the memory.

@@ -3,7 +3,7 @@
 
 use crate::{FORMAT, PROJECTIONS, error::OpenError};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use strongroom_store::open_read_only;
 
@@ -21,10 +21,10 @@ CREATE TABLE head (
 INSERT INTO head VALUES (1, 0, '0000000000000000000000000000000000000000000000000000000000000000');
 ";
 
-/// Opens the file at `path` for writing. Creates it if it doesn't exist, and replaces it if it has
-/// a different format.
+/// Opens the file at `path` for writing. Creates it if it doesn't exist. If it has a different format,
+/// it is replaced by its [`successor`], or else by an empty one.
 pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
-    let mut db = connect(path)?;
+    let db = connect(path)?;
     match format(&db, path)? {
         Some(FORMAT) => return Ok(db),
         Some(other_format) => {
@@ -35,12 +35,31 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
             );
             drop(db);
             remove(path)?;
-            db = connect(path)?;
+            if let Err(error) = adopt_successor(path) {
+                tracing::warn!(%error, "can't use the prepared read model");
+            }
+            return writer(path);
         }
         None => {}
     }
     create_tables(&db)?;
     Ok(db)
+}
+
+/// Returns the path at which a new build prepares the read model that replaces the one at `path`.
+pub(crate) fn successor(path: &Path) -> PathBuf {
+    path.with_added_extension("next")
+}
+
+/// Renames the successor to `path`, if there is one. Fails if another process has it open.
+fn adopt_successor(path: &Path) -> Result<(), OpenError> {
+    let successor = successor(path);
+    if !successor.exists() {
+        return Ok(());
+    }
+    // This merges the write-ahead log into the file, and needs an exclusive lock.
+    Connection::open(&successor)?.pragma_update(None, "journal_mode", "DELETE")?;
+    Ok(std::fs::rename(successor, path)?)
 }
 
 /// Creates a temporary read model, which is deleted when the connection closes.

@@ -418,6 +418,21 @@ fn a_file_that_is_something_else_is_left_alone() {
 }
 
 #[tokio::test]
+async fn a_model_of_another_build_is_replaced_by_the_prepared_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("read.db");
+    let ledger = base_ledger();
+    let log = shown(memory_log(&ledger).await, ledger.state.head.position.get(), 9).await;
+    let running = Projections::open(&path).unwrap();
+    assert!(Projections::open_successor(&path).unwrap().is_none());
+    Connection::open(&path).unwrap().pragma_update(None, "user_version", 99).unwrap();
+    Projections::open_successor(&path).unwrap().unwrap().run(log).await.unwrap();
+    drop(running);
+    assert_eq!(Projections::open(&path).unwrap().head(), ledger.state.head);
+    assert!(!directory.path().join("read.db.next").exists());
+}
+
+#[tokio::test]
 async fn a_model_of_another_build_is_made_again() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");

@@ -225,12 +225,17 @@ impl DataDirectory {
     /// Locks the directory's caches against other servers, because the log's own lock doesn't cover a
     /// standby, which writes them too.
     pub(crate) fn lock(&self) -> Result<DirectoryLock, DataError> {
-        let path = self.0.join("server.lock");
+        self.try_lock("server.lock")?.ok_or_else(|| DataError::InUse(self.0.clone()))
+    }
+
+    /// Locks the file `name` in the directory. Returns `None` if another process has locked it.
+    pub(crate) fn try_lock(&self, name: &str) -> Result<Option<DirectoryLock>, DataError> {
+        let path = self.0.join(name);
         let failed = |source| DataError::Io { step: "lock", path: path.clone(), source };
         let file = fs::File::create(&path).map_err(failed)?;
         match file.try_lock() {
-            Ok(()) => Ok(DirectoryLock(file)),
-            Err(fs::TryLockError::WouldBlock) => Err(DataError::InUse(self.0.clone())),
+            Ok(()) => Ok(Some(DirectoryLock(file))),
+            Err(fs::TryLockError::WouldBlock) => Ok(None),
             Err(fs::TryLockError::Error(source)) => Err(failed(source)),
         }
     }

@@ -68,7 +68,7 @@ use strongroom_credentials::ServiceKind;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
-use strongroom_store::{AppendLog, Position};
+use strongroom_store::{AppendLog, LogLocation, Position};
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -89,7 +89,8 @@ pub struct Server {
     application: Application,
     worker: Worker,
     tasks: JoinSet<ServeError>,
-    snapshots: SnapshotFile,
+    /// Where to write a snapshot at shutdown. `None` if a standby may be waiting for the log.
+    snapshots: Option<SnapshotFile>,
     lock: DirectoryLock,
 }
 
@@ -217,6 +218,7 @@ impl Server {
         let application = Application::new(parts, &config.limits);
         // Install the routes last, because requests can depend on every component.
         listening_addresses.open(application.clone(), sign_in, &config)?;
+        let snapshots = matches!(location, LogLocation::Sqlite(_)).then_some(snapshots);
         Ok(Self { listening_addresses, application, worker, tasks, snapshots, lock })
     }
 
@@ -256,7 +258,9 @@ impl Server {
         // After a failure, the in-memory state may be wrong, so it must not become a snapshot.
         if result.is_ok() {
             application.bus().durable().await;
-            snapshots.write_if_due(application.bus(), SNAPSHOT_AFTER_ENTRIES).await;
+            if let Some(snapshots) = snapshots {
+                snapshots.write_if_due(application.bus(), SNAPSHOT_AFTER_ENTRIES).await;
+            }
         }
         tracing::info!("stopped");
         result

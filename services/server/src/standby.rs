@@ -89,9 +89,9 @@ pub(crate) async fn acquire_log(
         standby.follow(config, snapshots, &acquired),
     )?;
     set_entries_behind(None);
-    let entries_behind = standby.behind(log.head());
-    tracing::warn!(%location, entries_behind, "acquired the log: this server is taking over");
-    Ok(AcquiredLog { log, followed: Some(Box::new(standby.state)), lock: standby.lock })
+    let (last_entry, entries_behind) = (log.head().position, standby.replay.behind(log.head()));
+    tracing::warn!(%location, %last_entry, entries_behind, "acquired the log: this server is taking over");
+    Ok(AcquiredLog { log, followed: Some(Box::new(standby.replay.state)), lock: standby.lock })
 }
 
 /// Opens the log once the other server has released it, and notifies `acquired`.
@@ -117,11 +117,9 @@ async fn wait_for_lock(
     }
 }
 
-/// The state and the projections of a standby. After a restart, they can be at different entries.
+/// A server that waits for the log.
 struct Standby {
-    state: Snapshot,
-    projections: Projections,
-    reader: Option<Box<dyn RawLog>>,
+    replay: ReadOnlyReplay,
     /// The last entry in the snapshot file.
     saved: Position,
     next_snapshot: Instant,
@@ -132,23 +130,9 @@ impl Standby {
     async fn open(directory: &DataDirectory, snapshots: &SnapshotFile) -> Result<Self, ServeError> {
         let lock = directory.lock()?;
         let state = snapshots.read().await.unwrap_or_default();
-        Ok(Self {
-            saved: state.head().position,
-            state,
-            projections: Projections::open(directory.read_model())?,
-            reader: None,
-            next_snapshot: Instant::now(),
-            lock,
-        })
-    }
-
-    /// Returns the last entry that both the state and the projections have.
-    fn position(&self) -> Position {
-        self.state.head().position.min(self.projections.head().position)
-    }
-
-    fn behind(&self, end: Head) -> u64 {
-        end.position.get().saturating_sub(self.position().get())
+        let saved = state.head().position;
+        let replay = ReadOnlyReplay::new(state, Some(Projections::open(directory.read_model())?));
+        Ok(Self { replay, saved, next_snapshot: Instant::now(), lock })
     }
 
     /// Applies new entries until `acquired` is notified. Fails if an entry is corrupt or unknown to
@@ -163,8 +147,9 @@ impl Standby {
         loop {
             let reading = async {
                 sleep(std::mem::take(&mut pause)).await;
-                let limit = if self.reader.is_some() { READ_TIMEOUT } else { FIRST_READ_TIMEOUT };
-                timeout(limit, self.read(config)).await
+                let limit =
+                    if self.replay.reader.is_some() { READ_TIMEOUT } else { FIRST_READ_TIMEOUT };
+                timeout(limit, self.replay.read(config)).await
             };
             // Only reading can be canceled without losing state.
             let read = tokio::select! {
@@ -177,24 +162,66 @@ impl Standby {
                 Ok(read) => read,
                 Err(ReadError::Unavailable { reason }) => {
                     tracing::warn!(reason, "standby: can't read the log");
-                    self.reader = None;
+                    self.replay.reader = None;
                     set_entries_behind(None);
                     pause = ACQUIRE_INTERVAL;
                     continue;
                 }
                 Err(error) => return Err(LoadError::from(error).into()),
             };
-            self.apply(end, &page).await?;
-            set_entries_behind(Some(self.behind(end)));
-            if self.behind(end) == 0 {
-                self.save_if_due(snapshots).await;
+            self.replay.apply(end, &page).await?;
+            let behind = self.replay.behind(end);
+            // Saved first, because an upgrade stops the active server once the gauge is 0.
+            if behind == 0 && self.save_if_due(snapshots).await {
+                continue;
+            }
+            set_entries_behind(Some(behind));
+            if behind == 0 {
                 pause = POLL_INTERVAL;
             }
         }
     }
 
+    /// Returns whether a snapshot was due.
+    async fn save_if_due(&mut self, snapshots: &SnapshotFile) -> bool {
+        let position = self.replay.state.head().position;
+        // The position is lower if the replay has started over.
+        let unsaved = position.get().checked_sub(self.saved.get()).unwrap_or(position.get());
+        let is_due = unsaved >= SNAPSHOT_AFTER_ENTRIES && Instant::now() >= self.next_snapshot;
+        if is_due {
+            self.replay.state = snapshots.save(std::mem::take(&mut self.replay.state)).await;
+            (self.saved, self.next_snapshot) = (position, Instant::now() + SNAPSHOT_INTERVAL);
+        }
+        is_due
+    }
+}
+
+/// Replays a log that another process may be appending to. After a restart, the state and the
+/// projections can be at different entries.
+pub(crate) struct ReadOnlyReplay {
+    pub(crate) state: Snapshot,
+    projections: Option<Projections>,
+    reader: Option<Box<dyn RawLog>>,
+}
+
+impl ReadOnlyReplay {
+    pub(crate) const fn new(state: Snapshot, projections: Option<Projections>) -> Self {
+        Self { state, projections, reader: None }
+    }
+
+    /// Returns the last entry that both the state and the projections have.
+    pub(crate) fn position(&self) -> Position {
+        let projected = self.projections.as_ref().map(|projections| projections.head().position);
+        self.state.head().position.min(projected.unwrap_or(Position::LAST))
+    }
+
+    /// Returns how many entries up to `end` have yet to be applied.
+    pub(crate) fn behind(&self, end: Head) -> u64 {
+        end.position.get().saturating_sub(self.position().get())
+    }
+
     /// Returns the log's head, and the verified page of entries after [`Self::position`].
-    async fn read(&mut self, config: &Config) -> Result<(Head, Vec<Record>), ReadError> {
+    pub(crate) async fn read(&mut self, config: &Config) -> Result<(Head, Vec<Record>), ReadError> {
         let after = self.position();
         let reader = if let Some(reader) = &mut self.reader {
             reader
@@ -222,33 +249,24 @@ impl Standby {
         Ok((end, page))
     }
 
-    async fn apply(&mut self, end: Head, page: &[Record]) -> Result<(), ServeError> {
+    /// Applies what [`Self::read`] returned. Starts over if the log has another history.
+    pub(crate) async fn apply(&mut self, end: Head, page: &[Record]) -> Result<(), ServeError> {
         if let Some(records) = continuation(self.state.head(), end, page) {
             records.iter().try_for_each(|record| self.state.apply(record))?;
         } else {
-            tracing::warn!("standby: the state belongs to another history; rebuilding it");
-            (self.state, self.saved) = (Snapshot::default(), Position::START);
+            tracing::warn!("the state belongs to another history; rebuilding it");
+            self.state = Snapshot::default();
         }
-        match continuation(self.projections.head(), end, page) {
+        let Some(projections) = &self.projections else { return Ok(()) };
+        match continuation(projections.head(), end, page) {
             Some([]) => {}
-            Some(records) => _ = self.projections.extend(records.to_vec()).await?,
+            Some(records) => _ = projections.extend(records.to_vec()).await?,
             None => {
-                tracing::warn!(
-                    "standby: the projections belong to another history; rebuilding them"
-                );
-                self.projections.empty().await?;
+                tracing::warn!("the projections belong to another history; rebuilding them");
+                projections.empty().await?;
             }
         }
         Ok(())
-    }
-
-    async fn save_if_due(&mut self, snapshots: &SnapshotFile) {
-        let position = self.state.head().position;
-        let unsaved = position.get().saturating_sub(self.saved.get());
-        if unsaved >= SNAPSHOT_AFTER_ENTRIES && Instant::now() >= self.next_snapshot {
-            self.state = snapshots.save(std::mem::take(&mut self.state)).await;
-            (self.saved, self.next_snapshot) = (position, Instant::now() + SNAPSHOT_INTERVAL);
-        }
     }
 }
 

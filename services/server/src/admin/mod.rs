@@ -15,6 +15,7 @@ mod keys;
 mod log;
 mod log_command;
 mod policy;
+mod prepare;
 mod report;
 mod rescan;
 mod reserves;
@@ -64,6 +65,13 @@ enum Command {
     /// Check the configuration, database, nodes and signers.
     #[command(after_help = "Example:\n  strongroom-server check")]
     Check(check::ServerCheck),
+    /// Write a snapshot, so that the next start is fast.
+    ///
+    /// The server can keep running. A snapshot is valid only for the build that wrote it, so run the
+    /// new build's `prepare` before an upgrade. If the projections' format has changed, it also
+    /// builds the new ones.
+    #[command(after_help = "Example:\n  strongroom-server prepare")]
+    Prepare(prepare::PrepareSnapshot),
     /// Import users' display names and email addresses.
     ///
     /// The log itself contains only their IDs. To change one user, run `strongroom user
@@ -118,7 +126,7 @@ impl ServerArguments {
     /// Runs the command. An error's message is written for the administrator.
     pub fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
         stdout.set_format(self.format);
-        if matches!(self.command, Command::Log(_) | Command::Restore(_)) {
+        if matches!(self.command, Command::Log(_) | Command::Restore(_) | Command::Prepare(_)) {
             log_warnings();
         }
         self.command.run(stdout).map_err(|error| {
@@ -136,6 +144,7 @@ impl Command {
         match self {
             Self::Init(setup) => setup.run(stdout),
             Self::Check(check) => check.run(stdout),
+            Self::Prepare(prepare) => prepare.run(stdout),
             Self::Names(names) => names.run(stdout),
             Self::Genesis(genesis) => genesis.run(stdout),
             Self::Log(command) => command.run(stdout),

@@ -127,11 +127,22 @@ pub enum RunError {
     Closed,
 }
 
+impl RunError {
+    /// Returns whether the disk is full, or another process has locked the file. Other I/O errors
+    /// suggest a failed disk, from which a server should fail over.
+    pub(crate) fn is_transient(&self) -> bool {
+        let Self::Database(rusqlite::Error::SqliteFailure(error, _)) = self else { return false };
+        matches!(error.code, rusqlite::ErrorCode::DiskFull | rusqlite::ErrorCode::DatabaseBusy)
+            // A full disk gives this code if it's the write-ahead log's index that can't grow.
+            || error.extended_code == rusqlite::ffi::SQLITE_IOERR_SHMSIZE
+    }
+}
+
 /// The read model didn't reach a position before the deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the projections are catching up, and have applied {reached} of {wanted} log entries ({} %): \
-     try again later",
+    "the projections {}, and have applied {reached} of {wanted} log entries ({} %): try again later",
+    if *is_unwritable { "can't be written" } else { "are catching up" },
     reached.saturating_mul(100).checked_div(*wanted).unwrap_or_default()
 )]
 pub struct Behind {
@@ -139,4 +150,6 @@ pub struct Behind {
     pub wanted: u64,
     /// The position that the read model had reached.
     pub reached: u64,
+    /// Whether it has yet to recover from a failed write, as on a full disk.
+    pub is_unwritable: bool,
 }

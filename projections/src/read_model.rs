@@ -5,6 +5,9 @@
 //! the log is busy, entries are first *applied* to an open, in-memory transaction, and *committed*
 //! together later. A caller that waits for either stage triggers it immediately. After a crash,
 //! uncommitted entries are applied again.
+//!
+//! If the file can't be written, as on a full disk, [`Projections::run`] keeps retrying. Callers that
+//! need the newest entries fail meanwhile, and the rest of the server continues.
 
 use crate::{
     Filter, Projection, Row,
@@ -28,6 +31,8 @@ use tokio::time::Instant;
 const READER_COUNT: usize = 4;
 /// How long to wait before retrying when the log is unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// How long to wait before retrying when the file can't be written.
+const WRITE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long new entries are collected before they are applied, unless a caller waits for them.
 const APPLY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a transaction stays open while the log is busy, unless a caller waits for its commit.
@@ -43,6 +48,11 @@ pub struct Projections {
     applied: ProjectionStage,
     /// How far the log is committed, and thus visible to all connections.
     committed: ProjectionStage,
+    path: Arc<Path>,
+    /// The write connection's page cache, unless it has the default size.
+    writer_cache_kib: Option<u32>,
+    /// The error of a failed write, until the projections have caught up again.
+    write_error: watch::Sender<Option<String>>,
 }
 
 /// The progress of one stage, applied or committed.
@@ -52,11 +62,12 @@ struct ProjectionStage {
     head: watch::Sender<Head>,
     /// The highest position for which a caller has waited.
     wanted: watch::Sender<u64>,
+    write_error: watch::Receiver<Option<String>>,
 }
 
 impl ProjectionStage {
-    fn new(head: Head) -> Self {
-        Self { head: watch::Sender::new(head), wanted: watch::Sender::new(0) }
+    fn new(head: Head, write_error: watch::Receiver<Option<String>>) -> Self {
+        Self { head: watch::Sender::new(head), wanted: watch::Sender::new(0), write_error }
     }
 
     fn position(&self) -> u64 {
@@ -65,6 +76,8 @@ impl ProjectionStage {
 
     async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
         self.wanted.send_modify(|wanted| *wanted = position.max(*wanted));
+        // Requests would otherwise occupy the server until their deadlines.
+        let deadline = if self.write_error.borrow().is_some() { Instant::now() } else { deadline };
         self.observe(position, deadline).await
     }
 
@@ -75,7 +88,8 @@ impl ProjectionStage {
         if let Ok(Ok(_)) = tokio::time::timeout_at(deadline, has_entry).await {
             return Ok(());
         }
-        Err(Behind { wanted: position, reached: self.position() })
+        let is_unwritable = self.write_error.borrow().is_some();
+        Err(Behind { wanted: position, reached: self.position(), is_unwritable })
     }
 
     /// Resolves as soon as a caller waits for an entry that hasn't reached this stage.
@@ -118,21 +132,30 @@ impl Projections {
     fn open_with(path: &Path, cache_kib: Option<u32>) -> Result<Self, OpenError> {
         let writer = schema::writer(path)?;
         // Each commit empties the readers' caches, so the writer gets most of the memory.
-        if let Some(total) = cache_kib {
-            schema::limit_cache(&writer, total.saturating_sub(total / 4))?;
-        }
+        let writer_cache_kib = cache_kib.map(|total| total.saturating_sub(total / 4));
+        writer_cache_kib.map(|kib| schema::limit_cache(&writer, kib)).transpose()?;
         let head = apply::head(&writer)?;
+        let write_error = watch::Sender::new(None);
         Ok(Self {
             readers: Arc::new(Pool::open(path, READER_COUNT, cache_kib.map(|total| total / 16))?),
             writer: Arc::new(Mutex::new(Some(writer))),
-            applied: ProjectionStage::new(head),
-            committed: ProjectionStage::new(head),
+            applied: ProjectionStage::new(head, write_error.subscribe()),
+            committed: ProjectionStage::new(head, write_error.subscribe()),
+            path: path.into(),
+            writer_cache_kib,
+            write_error,
         })
     }
 
     /// Returns the last entry that was applied. It may not be committed yet.
     pub fn head(&self) -> Head {
         *self.applied.head.borrow()
+    }
+
+    /// Returns a channel with the error of a failed write, which is `None` again once the
+    /// projections have caught up.
+    pub fn write_error(&self) -> watch::Receiver<Option<String>> {
+        self.write_error.subscribe()
     }
 
     /// Waits until [`Self::find_applied`] sees the entry at `position`. This doesn't force a disk
@@ -149,7 +172,9 @@ impl Projections {
         filter: &Filter,
     ) -> Result<Option<Row>, QueryError> {
         let writer = self.writer.lock().await;
-        View::new(writer.as_ref().ok_or(QueryError::Closed)?).find(projection, filter)
+        // A failed write rolls back entries for which the caller may already have waited.
+        let db = writer.as_ref().filter(|_| self.write_error.borrow().is_none());
+        View::new(db.ok_or(QueryError::Closed)?).find(projection, filter)
     }
 
     /// Waits until snapshots contain the entry at `position`.
@@ -239,7 +264,9 @@ impl Projections {
             // An error or panic drops the connection, which rolls back its transaction, so no
             // reader sees a partially applied entry.
             let db = writer.take().ok_or(RunError::Closed)?;
-            let head = work(&db)?;
+            let head = work(&db).inspect_err(|_| {
+                this.applied.head.send_replace(*this.committed.head.borrow());
+            })?;
             // Sent while the lock is held, so that heads arrive in order.
             this.applied.head.send_replace(head);
             if db.is_autocommit() {
@@ -261,17 +288,43 @@ impl Projections {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             } else if matches!(error, RunError::Log(ReadError::Closed)) {
                 return Ok(());
+            } else if error.is_transient() {
+                if self.write_error.send_replace(Some(error.to_string())).is_none() {
+                    tracing::error!(%error, "retrying; reads and new orders fail meanwhile");
+                }
+                tokio::time::sleep(WRITE_RETRY_INTERVAL).await;
             } else {
                 return Err(error);
             }
         }
     }
 
+    /// Replaces the write connection if a failed write has closed it.
+    async fn reconnect(&self) -> Result<(), RunError> {
+        let mut writer = self.writer.lock().await;
+        if writer.is_none() && self.write_error.borrow().is_some() {
+            let path = Arc::clone(&self.path);
+            let connected = tokio::task::spawn_blocking(move || schema::connect(&path)).await;
+            let db = connected.map_err(|_panic| RunError::Closed)??;
+            self.writer_cache_kib.map(|kib| schema::limit_cache(&db, kib)).transpose()?;
+            *writer = Some(db);
+        }
+        Ok(())
+    }
+
     /// Applies the entries after the head, until the first error.
     async fn follow(&self, log: &Arc<dyn ReadLog>) -> Result<Infallible, RunError> {
+        self.reconnect().await?;
+        let log_end = log.head().position;
         let next = self.matching_head(&**log).await?.position.next();
         let mut subscription = Arc::clone(log).subscribe(next.unwrap_or(Position::LAST));
         loop {
+            // Before the wait for new entries, because a commit can have succeeded despite its error.
+            if self.committed.position() >= log_end.get()
+                && self.write_error.send_if_modified(|error| error.take().is_some())
+            {
+                tracing::info!("the read model can be written again, and has caught up");
+            }
             self.fill_transaction(&**log, &mut subscription).await?;
             let head = self.commit().await?;
             tracing::debug!(position = %head.position, "committed entries to the read model");

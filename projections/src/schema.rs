@@ -84,15 +84,16 @@ pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
 }
 
 /// Sets the size of a connection's page cache.
-pub(crate) fn limit_cache(db: &Connection, kib: u32) -> Result<(), OpenError> {
+pub(crate) fn limit_cache(db: &Connection, kib: u32) -> rusqlite::Result<()> {
     // A negative size is in KiB.
-    Ok(db.pragma_update(None, "cache_size", i64::from(kib).saturating_neg())?)
+    db.pragma_update(None, "cache_size", i64::from(kib).saturating_neg())
 }
 
-fn connect(path: &Path) -> Result<Connection, OpenError> {
+/// Opens a write connection, without checking the file's format.
+pub(crate) fn connect(path: &Path) -> rusqlite::Result<Connection> {
     let mut db =
         Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
-    // An external reader can lock the file. Wait for it, because the server stops if the
+    // An external reader can lock the file. Wait for it, because reads and new orders fail if the
     // projections can't be written. SQLite honors the timeout only if the transaction starts as a
     // write transaction.
     db.busy_timeout(Duration::from_mins(1))?;

@@ -183,6 +183,12 @@ impl Application {
             return Err(ApiError::Unavailable(reason));
         }
         self.admit("read_readiness")?;
+        // A load balancer must keep sending freezes to the only active server.
+        if !matches!(self.0.parts.host, super::Host::Mirror(_))
+            && let Some(error) = &*self.0.parts.projections.write_error().borrow()
+        {
+            return Ok(format!("ready\nno reads or new orders: {error}\n"));
+        }
         self.read(|view| view.head()).await?;
         Ok(match self.witness_health().trouble {
             None => "ready\n".to_owned(),

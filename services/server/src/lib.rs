@@ -37,6 +37,7 @@ mod jobs;
 pub mod log_backend;
 mod monitor;
 mod prices;
+mod projections;
 pub mod reasons;
 pub mod recovery;
 mod rejections;
@@ -76,6 +77,7 @@ use self::{
     checkpoints::CheckpointFile,
     data_directory::{DataDirectory, DirectoryLock},
     jobs::Running,
+    projections::follow_log,
     standby::{AcquiredLog, acquire_log},
 };
 
@@ -165,7 +167,7 @@ impl Server {
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
         projections.check_history(bus.log().as_ref()).await?;
-        let tasks = follow_log(projections.clone(), &bus);
+        let tasks = follow_log(projections.clone(), &bus, &mut worker);
         let file = CheckpointFile(directory.checkpoint());
         // Fails if the log lacks published entries. No job that could append to such a log is
         // running yet.
@@ -288,16 +290,4 @@ async fn replay_log(
         return Err(ServeError::NoGovernance);
     }
     Ok(bus)
-}
-
-/// Spawns the task that keeps the projections up to date. It ends only on failure.
-fn follow_log(projections: Projections, bus: &Bus) -> JoinSet<ServeError> {
-    let log = bus.log();
-    JoinSet::from_iter([async move {
-        match projections.run(log).await {
-            // The log has stopped, and the worker reports why.
-            Ok(()) => std::future::pending::<ServeError>().await,
-            Err(error) => ServeError::from(error),
-        }
-    }])
 }

@@ -13,6 +13,11 @@ strongroom_domain::define_reasons! {
          requests",
         next "List the replicas in that setting. With Patroni, enable synchronous_mode and \
               synchronous_mode_strict";
+    projections_unwritable() =
+        "the projections can't be written, so reads and new orders fail. Freezes and approved \
+         withdrawals still work",
+        next "Free space in the server's data directory, or stop the server so that its standby \
+              takes over (docs/operate/troubleshooting.md)";
     trace_export_rejected(status: u16) = "the trace collector returned HTTP {status}";
     witness_request_failed() = "the HTTP request failed";
     witness_http_status(status: u16) = "it returned HTTP {status}";

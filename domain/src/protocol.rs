@@ -194,6 +194,10 @@ pub enum SignerResponse {
         /// The server's latest signature over one of the verified entries.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signed_head: Option<SignedHead>,
+        /// The size of the last checkpoint that the signer's journal records as cosigned, or 0.
+        /// Present only in the response to [`SignerRequest::Status`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cosigned: Option<u64>,
         /// The current time by the signer's clock.
         now: Timestamp,
         /// The version of the signer binary, for display only.

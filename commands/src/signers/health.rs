@@ -132,6 +132,11 @@ impl Signers {
         let Some(peer) = self.0.peers.get(&signer) else {
             return Ok(self.check_offline_sessions(signer));
         };
+        if self.0.bus.read(|state| peer.cosignatures().update(state, signer)).is_some() {
+            return Ok(Next::Wait(
+                StateReason::new(reasons::signer_restored()).alert(Role::Officer),
+            ));
+        }
         let alert = |reason| Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)));
         match &*peer.connection.borrow() {
             SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),

@@ -11,6 +11,7 @@ mod link;
 mod offline;
 mod peer;
 mod push;
+mod restored;
 mod selection;
 pub(crate) mod session;
 mod stats;
@@ -19,6 +20,7 @@ mod witness;
 pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::SignerCallError;
 pub use health::SignerHealth;
+pub use restored::CosignatureRecord;
 pub use selection::SignerSelection;
 pub use stats::{SignerStats, TimedRequest};
 
@@ -79,13 +81,15 @@ struct Inner {
 
 impl Signers {
     /// Connects to every configured signer that the governance configuration enrolls, now or later.
-    /// Pushes the log and the checkpoints of `checkpoint_cache` to them.
+    /// Pushes the log and the checkpoints of `checkpoint_cache` to them. `cosignatures` is what
+    /// [`Self::cosignatures`] returned before the server restarted.
     pub fn start(
         bus: &Bus,
         tls_key: &TlsKey,
         endpoints: Vec<SignerEndpoint>,
         checkpoint_cache: &CheckpointCache,
         head_signer: &Arc<dyn HeadSigner>,
+        mut cosignatures: BTreeMap<SignerId, CosignatureRecord>,
     ) -> Self {
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = BTreeMap::new();
@@ -93,6 +97,7 @@ impl Signers {
         for endpoint in endpoints {
             let signer = endpoint.signer;
             let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
+            *peer.cosignatures() = cosignatures.remove(&signer).unwrap_or_default();
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
             tasks.spawn(push::keep(
@@ -115,6 +120,12 @@ impl Signers {
             selection: Mutex::default(),
             _tasks: tasks,
         }))
+    }
+
+    /// Returns what each signer has cosigned. The server persists it, to notice a signer that is
+    /// restored from an old image while the server is down.
+    pub fn cosignatures(&self) -> BTreeMap<SignerId, CosignatureRecord> {
+        self.0.peers.iter().map(|(id, peer)| (*id, peer.cosignatures().clone())).collect()
     }
 
     /// Returns the signers that are connected.

@@ -3,6 +3,7 @@
 
 use super::{
     SignerCallError, SignerEndpoint, builds::HeardBuild, halts::MAX_REPORTED_HALTS, link::Link,
+    restored::CosignatureRecord,
 };
 use crate::reasons;
 use rustls::pki_types::ServerName;
@@ -72,6 +73,7 @@ pub(super) struct Peer {
     /// Why the signer appears to have a different log, if it does.
     other_log: watch::Sender<Option<Reason>>,
     heard_build: Mutex<HeardBuild>,
+    cosignatures: Mutex<CosignatureRecord>,
     /// The emergency halts in the signer's last status.
     reported_halts: watch::Sender<Vec<SignedHalt>>,
     /// Notified if a caller waits for entries that the signer lacks.
@@ -96,6 +98,7 @@ impl Peer {
             changed,
             other_log: watch::Sender::new(None),
             heard_build: Mutex::default(),
+            cosignatures: Mutex::default(),
             reported_halts: watch::Sender::default(),
             entries_needed: Notify::new(),
         }
@@ -103,6 +106,10 @@ impl Peer {
 
     pub(super) fn heard_build(&self) -> MutexGuard<'_, HeardBuild> {
         self.heard_build.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn cosignatures(&self) -> MutexGuard<'_, CosignatureRecord> {
+        self.cosignatures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn reported_halts(&self) -> Vec<SignedHalt> {
@@ -115,8 +122,13 @@ impl Peer {
         halts.retain(|signed| signed.check_size().is_ok());
         halts.truncate(MAX_REPORTED_HALTS);
         if self.reported_halts.send_replace(halts.clone()) != halts {
-            self.changed.send_modify(|count| *count = count.wrapping_add(1));
+            self.wake_jobs();
         }
+    }
+
+    /// Wakes the jobs that wait for signers.
+    pub(super) fn wake_jobs(&self) {
+        self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 
     /// Records that the signer has seen a different log than ours, which ends its session.
@@ -148,7 +160,7 @@ impl Peer {
         let now = is_connected(&connection);
         let before = self.connection.send_replace(connection);
         if is_connected(&before) != now {
-            self.changed.send_modify(|count| *count = count.wrapping_add(1));
+            self.wake_jobs();
         }
     }
 

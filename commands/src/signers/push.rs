@@ -10,6 +10,7 @@ use super::{
     copies::{HeadSigner, sign_head},
     link::Link,
     peer::{Peer, SignerConnection},
+    restored::RestoreStage,
     witness::has_other_log,
 };
 use crate::{
@@ -174,11 +175,12 @@ impl Conversation<'_> {
     ) -> Result<Infallible, SessionEnd> {
         let Self { peer, bus, link, .. } = self;
         // Check this first, because a signer with a different log must get nothing from ours.
-        let SignerStatus { genesis, mut head, .. } = status(peer, bus, link).await?;
+        let SignerStatus { genesis, mut head, cosigned, .. } = status(peer, bus, link).await?;
         if let Some(leaf) = genesis {
             check_is_in_our_log(bus, Head { position: Position::FIRST, leaf }).await?;
         }
         check_is_in_our_log(bus, head).await?;
+        check_not_restored(peer, bus, cosigned)?;
         // These show the signer how old the entries are that it missed.
         self.unsent = checkpoint_cache.earlier(head.position.get());
         let caught_up = bus.log().head().position;
@@ -311,19 +313,20 @@ impl Conversation<'_> {
 struct SignerStatus {
     genesis: Option<Digest>,
     head: Head,
+    cosigned: Option<u64>,
     report: Option<BuildReport>,
 }
 
 /// Requests the signer's status, and records its build, halts and clock time.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.request(&SignerRequest::Status).await {
-        Ok(SignerResponse::Status { signer, genesis, head, now, report, halts, .. })
-            if signer == peer.signer =>
-        {
+        Ok(SignerResponse::Status {
+            signer, genesis, head, cosigned, now, report, halts, ..
+        }) if signer == peer.signer => {
             bus.clock().hear(signer, now);
             peer.report_halts(halts);
             peer.heard_build().build = report.as_ref().map(|report| report.running.build);
-            Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
+            Ok(SignerStatus { genesis, head, cosigned, report: report.map(|report| *report) })
         }
         Ok(SignerResponse::Status { signer, .. }) => {
             Err(SessionEnd::Lost(reasons::signer_identity_mismatch(signer)))
@@ -352,6 +355,26 @@ async fn check_is_in_our_log(bus: &Bus, head: Head) -> Result<(), SessionEnd> {
     }
     let reason = reasons::signer_entry_differs(head.position, head.leaf);
     Err(SessionEnd::OtherLog(reason))
+}
+
+/// Ends the session if the signer has lost cosignatures, until it is quarantined.
+fn check_not_restored(peer: &Peer, bus: &Bus, cosigned: Option<u64>) -> Result<(), SessionEnd> {
+    let (before, stage) = bus.read(|state| {
+        let mut record = peer.cosignatures();
+        let before = record.update(state, peer.signer);
+        if let Some(remembered) = cosigned {
+            record.compare(state, remembered);
+        }
+        (before, record.update(state, peer.signer))
+    });
+    if stage != before {
+        // Its alert must open even if it was already disconnected, or is quarantined.
+        peer.wake_jobs();
+    }
+    match stage {
+        Some(RestoreStage::Detected) => Err(SessionEnd::Stuck(reasons::signer_restored())),
+        Some(RestoreStage::Quarantined) | None => Ok(()),
+    }
 }
 
 /// Splits a batch of entries into messages.

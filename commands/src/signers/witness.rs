@@ -40,6 +40,12 @@ impl SignerWitness {
             checkpoint: submission.checkpoint.clone(),
         };
         match link.request(&request).await {
+            Ok(SignerResponse::Cosigned { signature }) => {
+                // A checkpoint's first line is its origin (C2SP tlog-checkpoint).
+                let origin = submission.checkpoint.lines().next().unwrap_or_default();
+                self.peer.cosignatures().note(origin, submission.size);
+                CosignOutcome::Cosigned(signature)
+            }
             Ok(response) => self.judge(response),
             Err(error) => CosignOutcome::Unavailable(error.reason()),
         }
@@ -48,7 +54,6 @@ impl SignerWitness {
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
     fn judge(&self, response: SignerResponse) -> CosignOutcome {
         match response {
-            SignerResponse::Cosigned { signature } => CosignOutcome::Cosigned(signature),
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.code) => {
                 self.peer.report_other_log(refusal.reason.clone());

@@ -74,7 +74,8 @@ impl CheckpointStore for NoLogKeys {
 pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
     let checkpoint_cache = CheckpointCache::new(None);
     let head_signer: Arc<dyn HeadSigner> = Arc::new(NoLogKeys);
-    let signers = Signers::start(bus, &server_key(), Vec::new(), &checkpoint_cache, &head_signer);
+    let signers =
+        Signers::start(bus, &server_key(), Vec::new(), &checkpoint_cache, &head_signer, [].into());
     let parts = CheckpointParts {
         bus: bus.clone(),
         checkpoint_cache,

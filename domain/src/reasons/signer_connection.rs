@@ -66,6 +66,11 @@ crate::define_reasons! {
         "the signer has verified entry {verified}, but this log ends at entry {end}; if this log \
          was restored, it is an older copy, so stop the server, restore the log again, and fetch \
          the missing entries with `strongroom-server log recover`";
+    signer_restored() =
+        "the signer has lost its record of checkpoints that it cosigned, so its disk was restored \
+         from an old image, and its signing history is incomplete",
+        next "Have a security officer quarantine the signer. A quorum can then replace it, or \
+              release it and refresh its keys (docs/operate/troubleshooting.md)";
     signer_entry_differs(position: Position, leaf: Digest) =
         "the signer's entry {position} has leaf hash {leaf}, which differs from this log's";
     push_batch_empty() =

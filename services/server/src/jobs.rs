@@ -45,6 +45,7 @@ use tokio::time::Instant;
 use crate::{
     ServeError,
     checkpoints::{self, Publishing},
+    cosignatures::{self, Cosignatures},
     data_directory::{DataDirectory, OpenLogKeys},
     prices,
     rejections::Rejections,
@@ -75,7 +76,7 @@ fn configured_nodes(config: &Config, tls: &TlsKey) -> Result<ChainNodes, ServeEr
     Ok(nodes)
 }
 
-pub(super) fn start(
+pub(super) async fn start(
     config: &Config,
     bus: &Bus,
     projections: &Projections,
@@ -87,9 +88,7 @@ pub(super) fn start(
     let nodes = Arc::new(configured_nodes(config, tls)?);
     // Signers act as witnesses, so they must start before the checkpoint job.
     let keys = Arc::clone(&publishing.keys);
-    let head_signer: Arc<dyn HeadSigner> = keys.clone();
-    let endpoints = signer_endpoints(config);
-    let signers = Signers::start(bus, tls, endpoints, &publishing.checkpoint_cache, &head_signer);
+    let signers = start_signers(config, bus, state, tls, &publishing, worker).await?;
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started and discovers its own work, so the order matters only
     // where one job uses another.
@@ -102,7 +101,6 @@ pub(super) fn start(
         worker: worker.handle(),
     });
     worker.start(mempool_scanner(config, bus, &nodes));
-    worker.start(SignerHealth(signers.clone()));
     worker.start(Emergencies { bus: bus.clone(), signers: signers.clone() });
     worker.start(Rejections { bus: bus.clone(), projections: projections.clone() });
     worker.start(Screenings(bus.clone()));
@@ -158,6 +156,25 @@ pub(super) fn start(
     }
     let controls = controls(config, bus, projections, worker)?;
     Ok(Running { signers, checkpoints, nodes, last_comparison, controls })
+}
+
+/// Connects to the signers, and starts the jobs that monitor them.
+async fn start_signers(
+    config: &Config,
+    bus: &Bus,
+    state: &ServerState,
+    tls: &TlsKey,
+    publishing: &Publishing,
+    worker: &mut Worker,
+) -> Result<Signers, ServeError> {
+    let records = cosignatures::load(state).await?;
+    let head_signer: Arc<dyn HeadSigner> = publishing.keys.clone();
+    let (endpoints, cache) = (signer_endpoints(config), &publishing.checkpoint_cache);
+    let signers = Signers::start(bus, tls, endpoints, cache, &head_signer, records);
+    worker.start(SignerHealth(signers.clone()));
+    let (state, handle) = (state.clone(), worker.handle());
+    worker.start(Cosignatures { signers: signers.clone(), state, worker: handle });
+    Ok(signers)
 }
 
 /// Returns the function that derives the open epoch's secret. The log's key can't change while an

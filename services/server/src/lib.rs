@@ -30,6 +30,7 @@ mod addresses;
 mod admin;
 mod checkpoints;
 mod configuration;
+mod cosignatures;
 pub mod data_directory;
 mod error;
 mod http_client;
@@ -189,7 +190,7 @@ impl Server {
             Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
         let publishing = checkpoints::Publishing { checkpoint_cache, file, keys: Arc::new(keys) };
         let Running { signers, checkpoints, nodes, last_comparison, controls } =
-            jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker)?;
+            jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker).await?;
         worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
         outbox::start(&webhooks, &state, &bus, &projections, &mut worker);

@@ -234,7 +234,7 @@ impl Signer {
     /// Dispatches a request to its handler, and logs and converts any error.
     pub(crate) fn handle_request(&self, request: SignerRequest) -> SignerResponse {
         let result = match request {
-            SignerRequest::Status => Ok(self.status(self.report())),
+            SignerRequest::Status => Ok(self.status(self.report(), Some(self.cosigned_size()))),
             SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),
             SignerRequest::Read { after } => {
                 let entries = self.follower_mut().entries_after(after);
@@ -323,7 +323,7 @@ impl Signer {
         }
     }
 
-    fn status(&self, report: Option<Box<BuildReport>>) -> SignerResponse {
+    fn status(&self, report: Option<Box<BuildReport>>, cosigned: Option<u64>) -> SignerResponse {
         let head = self.follower().head();
         let signed_head = self.signing_history.signed_head();
         SignerResponse::Status {
@@ -331,6 +331,7 @@ impl Signer {
             genesis: Some(self.genesis),
             head,
             signed_head,
+            cosigned,
             now: self.now(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
@@ -367,7 +368,7 @@ impl Signer {
         let ended = extended?;
         self.sessions().evict(&ended);
         self.signing_history.evict(ended);
-        Ok(self.status(None))
+        Ok(self.status(None, None))
     }
 
     const fn share_name(&self, key: KeyId, epoch: u32) -> ShareName {

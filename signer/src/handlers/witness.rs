@@ -71,6 +71,12 @@ impl Signer {
         Ok(SignerResponse::Cosigned { signature: signature.to_string() })
     }
 
+    /// Returns the size of the last cosigned checkpoint, by which the server notices a restored
+    /// disk.
+    pub(super) fn cosigned_size(&self) -> u64 {
+        self.signing_history.cosigned().as_ref().map_or(0, |tree| tree.size)
+    }
+
     /// Records the witnesses' cosignatures of a checkpoint, so that later requests can rely on its
     /// entries. Halts the follower if the checkpoint reveals a fork.
     pub(super) fn accept_checkpoint(

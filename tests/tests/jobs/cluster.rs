@@ -96,8 +96,14 @@ impl SignerCluster {
         let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
         let checkpoint_cache = CheckpointCache::new(None);
         let head_signer: Arc<dyn HeadSigner> = Arc::<LogSigner>::clone(&self.log_signer);
-        let signers =
-            Signers::start(bus, &server_key(), endpoints, &checkpoint_cache, &head_signer);
+        let signers = Signers::start(
+            bus,
+            &server_key(),
+            endpoints,
+            &checkpoint_cache,
+            &head_signer,
+            [].into(),
+        );
         worker.wake_on(signers.changes(), Wakeup::Signers);
         let parts = CheckpointParts {
             bus: bus.clone(),

@@ -80,6 +80,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             genesis: Some(Digest::default()),
             head: Head::default(),
             signed_head: None,
+            cosigned: None,
             now: Timestamp::default(),
             version: String::new(),
             protocol_version: 1,

@@ -1,0 +1,58 @@
+//! Persists what each signer has cosigned in the servers' shared state, so that a restarted server or
+//! a standby also notices a signer that was restored from an old image.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use strongroom_commands::{
+    signers::{CosignatureRecord, Signers},
+    worker::{Job, Next, StateReason, StepError, WorkerHandle, after, reasons},
+};
+use strongroom_domain::SignerId;
+use strongroom_service::state::{ServerState, StateError};
+
+const STATE_KEY: &str = "cosignatures";
+/// How often changes are stored. An image that is newer than this may go unnoticed after a crash.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) type CosignatureRecords = BTreeMap<SignerId, CosignatureRecord>;
+
+pub(super) async fn load(state: &ServerState) -> Result<CosignatureRecords, StateError> {
+    state.get_or_default(STATE_KEY).await
+}
+
+/// The job that stores the records.
+pub(super) struct Cosignatures {
+    pub(super) signers: Signers,
+    pub(super) state: ServerState,
+    pub(super) worker: WorkerHandle,
+}
+
+impl Job for Cosignatures {
+    const NAME: &'static str = "cosignatures";
+    type Item = &'static str;
+    /// The records that were stored last.
+    type Scratch = CosignatureRecords;
+
+    fn items(&self) -> Vec<&'static str> {
+        vec!["server state"]
+    }
+
+    async fn step(
+        &self,
+        _: &&'static str,
+        stored: &mut CosignatureRecords,
+    ) -> Result<Next, StepError> {
+        let records = self.signers.cosignatures();
+        if records != *stored {
+            // Signers that are temporarily missing from the configuration keep their records.
+            let merge = |all: &mut CosignatureRecords| {
+                all.extend(records.clone());
+                Ok::<_, StateError>(())
+            };
+            self.state.change(STATE_KEY, merge).await?;
+            *stored = records;
+        }
+        let next_step = after(self.worker.now(), INTERVAL);
+        Ok(Next::Wait(StateReason::new(reasons::awaiting_next_run()).until(next_step)))
+    }
+}

@@ -309,6 +309,15 @@ pub(crate) fn write_private(path: &Path, content: impl AsRef<[u8]>) {
     file.write_all(content.as_ref()).expect("a written file");
 }
 
+/// Returns the last value of a numeric field in a process log.
+fn last_logged(log: &Path, field: &str) -> u64 {
+    let text = std::fs::read_to_string(log).expect("a process log");
+    let value = text
+        .rsplit_once(&format!(" {field}="))
+        .and_then(|(_, rest)| rest.split_whitespace().next());
+    value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {field} in {text}"))
+}
+
 /// Returns a random string, for passphrases and PINs.
 pub(crate) fn random_text() -> String {
     uuid::Uuid::new_v4().simple().to_string()

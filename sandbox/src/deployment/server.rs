@@ -191,6 +191,19 @@ impl ServerProcess {
         self.process = Some(Process::start(command, &self.directory, ready));
     }
 
+    /// Runs `prepare` with the executable of the next start. Returns its JSON output.
+    pub fn prepare(&self) -> serde_json::Value {
+        let mut command =
+            self.program.as_ref().map_or_else(|| self.binaries.server(), Command::new);
+        command.args(["prepare", "--json", "--config"]).arg(self.config());
+        serde_json::from_str(&super::binaries::run(&command)).expect("JSON")
+    }
+
+    /// Returns the last value of a numeric field in the server's output, such as `replayed`.
+    pub fn last_logged(&self, field: &str) -> u64 {
+        super::last_logged(&self.log(), field)
+    }
+
     /// Starts a server that must refuse to run, and returns its output. Panics if it runs.
     pub fn refuses(&self) -> String {
         let mut command = Command::new("timeout");

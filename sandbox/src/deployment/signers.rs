@@ -197,14 +197,29 @@ impl SignerProcess {
         self.program.clone().unwrap_or_else(|| self.binaries.signer().get_program().into())
     }
 
-    fn start_until(&mut self, ready: impl Fn() -> bool) {
-        assert_free(self.port);
+    fn command(&self, verb: &str) -> std::process::Command {
         let mut command = std::process::Command::new(self.executable());
-        command.arg("run").arg("--config").arg(self.configuration());
+        command.arg(verb).arg("--config").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
         }
-        self.process = Some(Process::start(command, &self.directory, ready));
+        command
+    }
+
+    fn start_until(&mut self, ready: impl Fn() -> bool) {
+        assert_free(self.port);
+        self.process = Some(Process::start(self.command("run"), &self.directory, ready));
+    }
+
+    /// Runs `prepare` with the executable of the next start. Returns its JSON output.
+    pub fn prepare(&self) -> serde_json::Value {
+        serde_json::from_str(&run(self.command("prepare").arg("--json"))).expect("JSON")
+    }
+
+    /// Returns how many entries the signer replayed at its last start.
+    pub fn replayed(&self) -> u64 {
+        let log = self.directory.join(self.executable().file_name().expect("a name"));
+        super::last_logged(&log.with_added_extension("log"), "replayed")
     }
 
     /// Kills the signer with SIGKILL.

@@ -21,10 +21,25 @@ pub(super) async fn load(state: &ServerState) -> Result<CosignatureRecords, Stat
 }
 
 /// The job that stores the records.
+#[derive(Clone)]
 pub(super) struct Cosignatures {
     pub(super) signers: Signers,
     pub(super) state: ServerState,
     pub(super) worker: WorkerHandle,
+}
+
+impl Cosignatures {
+    /// Stores the current records, and returns them. Signers that are temporarily missing from the
+    /// configuration keep theirs.
+    pub(super) async fn store(&self) -> Result<CosignatureRecords, StateError> {
+        let records = self.signers.cosignatures();
+        let merge = |all: &mut CosignatureRecords| {
+            all.extend(records.clone());
+            Ok::<_, StateError>(())
+        };
+        self.state.change(STATE_KEY, merge).await?;
+        Ok(records)
+    }
 }
 
 impl Job for Cosignatures {
@@ -42,15 +57,8 @@ impl Job for Cosignatures {
         _: &&'static str,
         stored: &mut CosignatureRecords,
     ) -> Result<Next, StepError> {
-        let records = self.signers.cosignatures();
-        if records != *stored {
-            // Signers that are temporarily missing from the configuration keep their records.
-            let merge = |all: &mut CosignatureRecords| {
-                all.extend(records.clone());
-                Ok::<_, StateError>(())
-            };
-            self.state.change(STATE_KEY, merge).await?;
-            *stored = records;
+        if self.signers.cosignatures() != *stored {
+            *stored = self.store().await?;
         }
         let next_step = after(self.worker.now(), INTERVAL);
         Ok(Next::Wait(StateReason::new(reasons::awaiting_next_run()).until(next_step)))

@@ -30,7 +30,7 @@ use strongroom_commands::{
     screenings::Screenings,
     signers::{HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
-    worker::{StepError, Worker},
+    worker::{StepError, Wakeup, Worker},
 };
 use strongroom_projections::Projections;
 use strongroom_rpc::NodeConfig;
@@ -59,6 +59,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handles to background jobs that request handlers use.
 pub(super) struct Running {
     pub(super) signers: Signers,
+    pub(super) cosignatures: Cosignatures,
     pub(super) checkpoints: Checkpoints,
     pub(super) nodes: Arc<ChainNodes>,
     pub(super) last_comparison: LastComparison,
@@ -88,7 +89,8 @@ pub(super) async fn start(
     let nodes = Arc::new(configured_nodes(config, tls)?);
     // Signers act as witnesses, so they must start before the checkpoint job.
     let keys = Arc::clone(&publishing.keys);
-    let signers = start_signers(config, bus, state, tls, &publishing, worker).await?;
+    let cosignatures = start_signers(config, bus, state, tls, &publishing, worker).await?;
+    let signers = cosignatures.signers.clone();
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started and discovers its own work, so the order matters only
     // where one job uses another.
@@ -122,11 +124,8 @@ pub(super) async fn start(
         Proofs { bus: bus.clone(), signers: signers.clone(), checkpoints: checkpoints.clone() };
     worker.start(proofs.clone());
     if let Some(config) = &config.prices {
-        worker.start(Prices {
-            bus: bus.clone(),
-            source: prices::source(config)?,
-            every_s: config.every_s.max(1),
-        });
+        let (source, every_s) = (prices::source(config)?, config.every_s.max(1));
+        worker.start(Prices { bus: bus.clone(), source, every_s });
     }
     let last_comparison = LastComparison::new(&nodes);
     let request = worker.start(Reconciliation {
@@ -155,7 +154,8 @@ pub(super) async fn start(
         worker.start(Traces::new(config, bus, projections, &signers)?);
     }
     let controls = controls(config, bus, projections, worker)?;
-    Ok(Running { signers, checkpoints, nodes, last_comparison, controls })
+    worker.wake_on(signers.changes(), Wakeup::Signers);
+    Ok(Running { signers, cosignatures, checkpoints, nodes, last_comparison, controls })
 }
 
 /// Connects to the signers, and starts the jobs that monitor them.
@@ -166,15 +166,15 @@ async fn start_signers(
     tls: &TlsKey,
     publishing: &Publishing,
     worker: &mut Worker,
-) -> Result<Signers, ServeError> {
+) -> Result<Cosignatures, ServeError> {
     let records = cosignatures::load(state).await?;
     let head_signer: Arc<dyn HeadSigner> = publishing.keys.clone();
     let (endpoints, cache) = (signer_endpoints(config), &publishing.checkpoint_cache);
     let signers = Signers::start(bus, tls, endpoints, cache, &head_signer, records);
     worker.start(SignerHealth(signers.clone()));
-    let (state, handle) = (state.clone(), worker.handle());
-    worker.start(Cosignatures { signers: signers.clone(), state, worker: handle });
-    Ok(signers)
+    let cosignatures = Cosignatures { signers, state: state.clone(), worker: worker.handle() };
+    worker.start(cosignatures.clone());
+    Ok(cosignatures)
 }
 
 /// Returns the function that derives the open epoch's secret. The log's key can't change while an

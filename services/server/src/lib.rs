@@ -64,7 +64,7 @@ use strongroom_api::{
 use strongroom_commands::{
     Bus, LogClock,
     bus::{Snapshot, SnapshotFile},
-    worker::{Wakeup, Worker},
+    worker::Worker,
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_projections::Projections;
@@ -76,6 +76,7 @@ use tokio::{sync::watch, task::JoinSet};
 use self::{
     addresses::{ListeningAddresses, starting},
     checkpoints::CheckpointFile,
+    cosignatures::Cosignatures,
     data_directory::{DataDirectory, DirectoryLock},
     jobs::Running,
     projections::follow_log,
@@ -92,6 +93,7 @@ pub struct Server {
     application: Application,
     worker: Worker,
     tasks: JoinSet<ServeError>,
+    cosignatures: Cosignatures,
     /// Where to write a snapshot at shutdown. `None` if a standby may be waiting for the log.
     snapshots: Option<SnapshotFile>,
     lock: DirectoryLock,
@@ -122,6 +124,25 @@ fn authorization(config: &Config) -> Authorization {
     let public_reserves = config.transparency.public_reserves;
     let settings = AuthorizationConfig { public_entries, public_reserves, ..config.authorization };
     Authorization::new(settings, operations::permissions())
+}
+
+/// Call it before the checkpoint job starts, because `has_served` tests whether a checkpoint was ever
+/// published.
+fn sign_in_parts(
+    directory: &DataDirectory,
+    bus: Bus,
+    state: &ServerState,
+    sealer: Arc<Sealer>,
+    clock: Clock,
+) -> SignInParts {
+    SignInParts {
+        service: ServiceKind::Custody,
+        state: state.clone(),
+        sealer,
+        governance: GovernanceView::new(move |look| bus.read(look)),
+        clock,
+        has_served: directory.checkpoint().exists(),
+    }
 }
 
 impl Server {
@@ -175,23 +196,12 @@ impl Server {
         let checkpoint_cache = checkpoints::load_checkpoint_cache(&bus, &file).await?;
         recovery::require_complete_log(&config, &bus, &tls, &checkpoint_cache).await?;
         let webhooks = jobs::open_webhooks(&config, endpoints, &directory, &state, &bus).await?;
-        // `has_served` tests whether a checkpoint was ever published, so the checkpoint job must
-        // start after this.
-        let governance_bus = bus.clone();
-        let parts = SignInParts {
-            service: ServiceKind::Custody,
-            state: state.clone(),
-            sealer,
-            governance: GovernanceView::new(move |look| governance_bus.read(look)),
-            clock,
-            has_served: directory.checkpoint().exists(),
-        };
+        let parts = sign_in_parts(&directory, bus.clone(), &state, sealer, clock);
         let sign_in =
             Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
         let publishing = checkpoints::Publishing { checkpoint_cache, file, keys: Arc::new(keys) };
-        let Running { signers, checkpoints, nodes, last_comparison, controls } =
+        let Running { signers, cosignatures, checkpoints, nodes, last_comparison, controls } =
             jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker).await?;
-        worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
         outbox::start(&webhooks, &state, &bus, &projections, &mut worker);
         let alerts =
@@ -222,7 +232,7 @@ impl Server {
         // Install the routes last, because requests can depend on every component.
         listening_addresses.open(application.clone(), sign_in, &config)?;
         let snapshots = matches!(location, LogLocation::Sqlite(_)).then_some(snapshots);
-        Ok(Self { listening_addresses, application, worker, tasks, snapshots, lock })
+        Ok(Self { listening_addresses, application, worker, tasks, cosignatures, snapshots, lock })
     }
 
     /// Returns the address of the main listener.
@@ -235,8 +245,15 @@ impl Server {
         self,
         stop_requested: impl Future<Output = ()> + Send,
     ) -> Result<(), ServeError> {
-        let Self { listening_addresses, application, worker, mut tasks, snapshots, lock: _lock } =
-            self;
+        let Self {
+            listening_addresses,
+            application,
+            worker,
+            mut tasks,
+            cosignatures,
+            snapshots,
+            lock: _lock,
+        } = self;
         let result = tokio::select! {
             () = stop_requested => Ok(()),
             reason = application.worker().failed() => Err(ServeError::Stopped(reason)),
@@ -257,6 +274,11 @@ impl Server {
             && let Err(error) = log.store().await
         {
             tracing::warn!(%error, "the newest authentication events are lost");
+        }
+        if result.is_ok()
+            && let Err(error) = cosignatures.store().await
+        {
+            tracing::warn!(%error, "the signers' newest cosignatures aren't recorded");
         }
         // After a failure, the in-memory state may be wrong, so it must not become a snapshot.
         if result.is_ok() {
@@ -285,6 +307,7 @@ async fn replay_log(
         None => snapshots.read().await,
     };
     let bus = Bus::open_with_clock(log, log_clock, snapshot, &reached).await?;
+    tracing::info!(replayed = bus.applied(), "opened the log");
     // Write the snapshot now, while nothing else uses the bus.
     snapshots.write_if_due(&bus, SNAPSHOT_AFTER_ENTRIES).await;
     if bus.read(|state| state.governance.in_force().is_err()) {

@@ -74,6 +74,8 @@ mod nodes;
 #[cfg(test)]
 mod observers;
 #[cfg(test)]
+mod operations;
+#[cfg(test)]
 mod overload;
 #[cfg(test)]
 mod recovery_tool;

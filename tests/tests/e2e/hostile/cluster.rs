@@ -105,6 +105,12 @@ impl Cluster {
         self.signers[signer].start();
     }
 
+    /// Like [`Self::restart`], from a snapshot that `prepare` wrote while the signer ran.
+    pub(super) fn restart_prepared(&mut self, signer: usize) {
+        self.signers[signer].prepare(self.ledger.genesis());
+        self.restart(signer);
+    }
+
     /// Sends forged entries to the first signer, and brings them to the air-gapped one on a medium.
     /// Both must respond as the catalog specifies. The first is restarted afterward, because a
     /// forged entry can halt a signer.

@@ -61,9 +61,11 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     let response = cluster.reader(0).commit(transfer, 1);
     assert_response("clock-destination-listed-in-the-past", &response);
     cluster.pays(&wallet);
-    cluster.restart(0);
-    let response = cluster.reader(0).commit(transfer, 1);
-    assert_response("clock-destination-listed-in-the-past-after-restart", &response);
+    for restart in [Cluster::restart, Cluster::restart_prepared] {
+        restart(&mut cluster, 0);
+        let response = cluster.reader(0).commit(transfer, 1);
+        assert_response("clock-destination-listed-in-the-past-after-restart", &response);
+    }
     cluster.pays(&wallet);
     // Enough witnesses saw the entry at that time, so the signer, which was offline, accepts the
     // timestamp.
@@ -138,9 +140,11 @@ fn payments_that_are_read_together_share_a_limit() {
     let response = cluster.reader(0).commit(second, 1);
     assert_response("clock-limit-dated-into-two-windows", &response);
     cluster.pays(&wallet);
-    cluster.restart(0);
-    let response = cluster.reader(0).commit(second, 1);
-    assert_response("clock-limit-dated-into-two-windows-after-restart", &response);
+    for restart in [Cluster::restart, Cluster::restart_prepared] {
+        restart(&mut cluster, 0);
+        let response = cluster.reader(0).commit(second, 1);
+        assert_response("clock-limit-dated-into-two-windows-after-restart", &response);
+    }
     cluster.pays(&wallet);
     commits(&cluster.reader(0).commit(first, 1));
 
@@ -198,8 +202,10 @@ fn a_signer_that_was_away_accepts_dates_that_witnesses_confirm() {
         assert!(matches!(link.ask(&then), SignerResponse::Witnessed { .. }));
     }
     // The checkpoint is in the journal, so it counts after a restart too.
-    cluster.restart(0);
-    commits(&cluster.reader(0).commit(second, 1));
+    for restart in [Cluster::restart, Cluster::restart_prepared] {
+        restart(&mut cluster, 0);
+        commits(&cluster.reader(0).commit(second, 1));
+    }
     cluster.pays(&wallet);
 }
 

@@ -30,6 +30,7 @@ use strongroom_signer::{
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
+    snapshot,
     transport::PinnedServers,
 };
 use strongroom_signer_testkit::enrollment;
@@ -121,6 +122,14 @@ impl ConnectedSigner {
                 *signer = Some(Arc::new(open(&self.data, genesis, KeyStores::default())));
             }
         }
+    }
+
+    /// Runs `prepare` beside an in-process signer, with a clock that has jumped a year ahead.
+    pub(super) fn prepare(&self, genesis: Digest) {
+        let (identity, sealer) = Identity::open_under(&self.data, &quick_key()).unwrap();
+        let wrong_clock = || clock().plus_seconds(365 * 86_400);
+        snapshot::prepare(&self.data, &sealer, identity.pinned(genesis), None, wrong_clock)
+            .unwrap();
     }
 
     /// Kills the signer without letting it write anything. A process gets SIGKILL.

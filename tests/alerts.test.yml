@@ -8,6 +8,8 @@ tests:
     input_series:
       - {series: 'strongroom_active{instance="a"}', values: '1x600 stale 0x838'}
       - {series: 'strongroom_active{instance="b"}', values: '0x601 1x838'}
+      - {series: 'strongroom_standby_entries_behind{instance="a"}', values: '_x602 9000 0x837'}
+      - {series: 'strongroom_standby_entries_behind{instance="b"}', values: '3x601 stale'}
       - {series: 'strongroom_interruptions{covers="everything"}', values: '0x601 1 0x837'}
       - {series: 'strongroom_interruptions{covers="some"}', values: '0x900 1x5 0x533'}
       - {series: 'strongroom_alerts_open{task="signers"}', values: '0x1440'}
@@ -135,6 +137,19 @@ tests:
       - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '500000000x90'}
     promql_expr_test:
       - {expr: *firing, eval_time: 70m, exp_samples: [{labels: '{alertname="StrongroomSignerDisk", signer="zurich-1"}', value: 1}]}
+  - name: one standby lags, and another can't read the log
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active{instance="a"}', values: '1x30'}
+      - {series: 'strongroom_active{instance="b"}', values: '0x30'}
+      - {series: 'strongroom_active{instance="c"}', values: '0x30'}
+      - {series: 'strongroom_standby_entries_behind{instance="b"}', values: '2000+100x30'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="StrongroomStandbyBehind", instance="b"}', value: 1}
+          - {labels: '{alertname="StrongroomStandbyBehind", instance="c"}', value: 1}
   - name: backups fail
     interval: 1m
     input_series:

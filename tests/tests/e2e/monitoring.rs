@@ -187,8 +187,10 @@ fn assert_trace_is_complete(trace: &Value, transfer: &str) {
 
 /// An alert about a metric that doesn't exist would never fire.
 fn assert_named_metrics_are_served(metrics: &str) {
-    let served: BTreeSet<_> =
+    let mut served: BTreeSet<_> =
         metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
+    // Only a standby has it, and `backends::` reads it there.
+    served.insert("strongroom_standby_entries_behind");
     for file in ["alerts.yml", "dashboard.json"] {
         let content = std::fs::read_to_string(Path::new(MONITORING).join(file)).unwrap();
         let words = content.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

@@ -10,6 +10,17 @@ groups:
         annotations:
           summary: No server is active. Withdrawals wait, and none is lost.
           action: Run `journalctl -u strongroom-server -p warning -n 50`, then look at the database.
+      - alert: StrongroomStandbyBehind
+        # A standby that can't read the log has no such metric.
+        expr: >-
+          max by (instance) (strongroom_standby_entries_behind) > 1000
+          or (max by (instance) (strongroom_active) == 0 unless on (instance) strongroom_standby_entries_behind)
+          and on () sum(strongroom_active) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The standby {{ $labels.instance }} lags or can''t read the log, so a failover would be slow.'
+          action: Run `journalctl -u strongroom-server -p warning -n 50` on its host. After an upgrade, wait.
       - alert: StrongroomStopped
         expr: max(strongroom_interruptions{covers="everything"}) > 0
         for: 1m

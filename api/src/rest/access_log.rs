@@ -1,7 +1,8 @@
 //! The HTTP access log, for a SIEM: one line of JSON for each authenticated request.
 //!
-//! A line never has text that the caller chose, so it has no names and can't be forged. Requests
-//! without a valid credential are only counted, so strangers can't fill the disk.
+//! Apart from the UUIDs in its path, a line has no text that the caller chose, so it has no names and
+//! can't be forged. Requests without a valid credential are only counted, so strangers can't fill the
+//! disk.
 
 use std::{
     collections::BTreeMap,

@@ -231,10 +231,14 @@ pub fn read_controls(directory: Option<&Path>) -> (Vec<Control>, Vec<ControlErro
             STANDARD_CONTROLS.iter().map(|&(name, text)| (name.into(), Ok(text.into()))).collect()
         }
     };
+    let db = match schema::temporary() {
+        Ok(db) => db,
+        Err(error) => return (Vec::new(), vec![wrong(Path::new("controls"), error.into())]),
+    };
     let mut controls = Vec::new();
     let mut errors = Vec::new();
     for (path, text) in files {
-        match text.map_err(ControlDefect::from).and_then(|text| parse_control(&path, &text)) {
+        match text.map_err(ControlDefect::from).and_then(|text| parse_control(&path, &text, &db)) {
             Ok(control) => controls.push(control),
             Err(defect) => errors.push(wrong(&path, defect)),
         }
@@ -256,13 +260,12 @@ fn control_files(directory: &Path) -> Result<Vec<(PathBuf, io::Result<String>)>,
     if files.is_empty() { Err(ControlDefect::NoControls) } else { Ok(files) }
 }
 
-fn parse_control(path: &Path, text: &str) -> Result<Control, ControlDefect> {
+fn parse_control(path: &Path, text: &str, db: &Connection) -> Result<Control, ControlDefect> {
     let control: Control = toml::from_str(text).map_err(Box::new)?;
     if path.file_stem().is_none_or(|name| name != control.id.as_str()) {
         return Err(ControlDefect::FileName { id: control.id });
     }
-    let db = schema::temporary()?;
-    control.check(&db)?;
+    control.check(db)?;
     Ok(control)
 }
 

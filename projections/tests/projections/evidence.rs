@@ -2,7 +2,7 @@
 
 use crate::questions::{four_transfers, open_epoch, request};
 use serde_json::Value;
-use std::{collections::BTreeSet, fs, sync::LazyLock};
+use std::{collections::BTreeSet, fs};
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, SECURITY_OFFICER, signer, transfer},
@@ -30,14 +30,10 @@ const MAPPED: [Standard; 2] = [Standard::Ccss, Standard::Dora];
 const READS: &str = "SELECT position, kind AS subject FROM entries";
 const DELETES: &str = "DELETE FROM entries";
 
-/// The standard controls. They are read once, because validating each one creates a database.
 pub(crate) fn controls() -> Vec<Control> {
-    static STANDARD: LazyLock<Vec<Control>> = LazyLock::new(|| {
-        let (controls, errors) = read_controls(None);
-        assert!(errors.is_empty(), "{errors:?}");
-        controls
-    });
-    STANDARD.clone()
+    let (controls, errors) = read_controls(None);
+    assert!(errors.is_empty(), "{errors:?}");
+    controls
 }
 
 fn evidence(ledger: &TestLedger, from: &str, to: &str) -> AuditEvidence {

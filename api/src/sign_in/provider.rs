@@ -83,14 +83,11 @@ impl Provider {
             let rule = "`issuer` must use https://, or http:// on this host, and have no password";
             ProviderError::Config(rule.to_owned())
         })?;
-        let mut builder = strongroom_http::direct_builder().timeout(TIMEOUT);
-        if let Some(file) = &config.certificate_file {
-            builder = builder.tls_built_in_root_certs(false);
-            builder = read_roots(file)?
-                .into_iter()
-                .fold(builder, reqwest::ClientBuilder::add_root_certificate);
-        }
-        let http = builder.user_agent("strongroom").build();
+        let builder = match &config.certificate_file {
+            Some(file) => strongroom_http::pinned_builder(read_roots(file)?),
+            None => strongroom_http::direct_builder(),
+        };
+        let http = builder.timeout(TIMEOUT).user_agent("strongroom").build();
         let http = http.map_err(|error| ProviderError::Config(with_causes(&error)))?;
         let provider = Self { config: config.clone(), issuer, http };
         provider.client_secret()?;

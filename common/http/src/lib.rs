@@ -17,8 +17,17 @@ static PRIVATE_ROOTS: LazyLock<Vec<Certificate>> = LazyLock::new(|| {
 ///
 /// It trusts the built-in public CAs, and those in the file that `SSL_CERT_FILE` names.
 pub fn direct_builder() -> ClientBuilder {
+    builder_trusting(PRIVATE_ROOTS.clone())
+}
+
+/// Like [`direct_builder`], but trusts only the CAs in `roots`.
+pub fn pinned_builder(roots: Vec<Certificate>) -> ClientBuilder {
+    builder_trusting(roots).tls_built_in_root_certs(false)
+}
+
+fn builder_trusting(roots: Vec<Certificate>) -> ClientBuilder {
     let builder = Client::builder().no_proxy().redirect(Policy::none());
-    PRIVATE_ROOTS.iter().cloned().fold(builder, ClientBuilder::add_root_certificate)
+    roots.into_iter().fold(builder, ClientBuilder::add_root_certificate)
 }
 
 /// Builds a [direct](direct_builder) client with a timeout for whole requests. Fails if TLS can't

@@ -102,6 +102,10 @@ async fn wait_for_lock(
 ) -> Result<Arc<dyn AppendLog>, ServeError> {
     loop {
         sleep(ACQUIRE_INTERVAL).await;
+        // A restarted server is ready sooner than a standby that is still replaying, as after an upgrade.
+        if entries_behind().is_some_and(|behind| behind > SNAPSHOT_AFTER_ENTRIES) {
+            continue;
+        }
         match log_backend::open(location, options).await {
             Ok(log) => {
                 acquired.notify_one();

@@ -9,15 +9,31 @@ use std::{
 use ipnet::IpNet;
 use strongroom_domain::UserId;
 
-use crate::failure::ApiError;
+use crate::{
+    caller::{Caller, Credential},
+    failure::ApiError,
+};
 
 /// The party whose quota a slot counts against.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum SlotOwner {
     /// A user or a service account, with all of its tokens and sessions.
     Caller(UserId),
+    /// A user's sessions without a passkey. They must not use up the user's own quota, because a
+    /// compromised identity provider can open them.
+    Guest(UserId),
     /// An unauthenticated caller, identified by its IP range.
     Stranger(IpNet),
+}
+
+impl From<&Caller> for SlotOwner {
+    fn from(caller: &Caller) -> Self {
+        if matches!(caller.via, Credential::Guest) {
+            Self::Guest(caller.user)
+        } else {
+            Self::Caller(caller.user)
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -74,7 +90,10 @@ impl ConcurrencyLimiter {
 
     fn add(&self, taken: &mut Taken, owner: SlotOwner) -> Result<Slot, ApiError> {
         let own = taken.by_owner.entry(owner).or_default();
-        if *own >= (self.0.count / 4).max(1) {
+        // One attacker can be the guest of many users.
+        let share =
+            if matches!(owner, SlotOwner::Guest(_)) { self.0.count / 32 } else { self.0.count / 4 };
+        if *own >= share.max(1) {
             return Err(ApiError::TooMany);
         }
         *own = own.saturating_add(1);
@@ -119,6 +138,17 @@ mod tests {
         assert!(limiter.take(second).is_ok());
         drop(held);
         assert!(limiter.take(first).is_ok());
+    }
+
+    #[test]
+    fn a_guest_gets_few_slots_and_none_of_its_users() {
+        let limiter = ConcurrencyLimiter::new(32, "all are taken");
+        let user = UserId(uuid::Uuid::nil());
+        let _guest = limiter.take(SlotOwner::Guest(user)).unwrap();
+        assert!(matches!(limiter.take(SlotOwner::Guest(user)), Err(ApiError::TooMany)));
+        let own: Result<Vec<_>, _> =
+            (0..8).map(|_| limiter.take(SlotOwner::Caller(user))).collect();
+        assert!(own.is_ok());
     }
 
     #[test]

@@ -171,7 +171,7 @@ impl Connection {
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
         let presented = token.ok_or(ApiError::Unauthenticated)?;
         let caller = self.0.graph.sign_in.by_token(&presented).await?;
-        let slot = self.0.graph.limiter.take(SlotOwner::Caller(caller.user))?;
+        let slot = self.0.graph.limiter.take(SlotOwner::from(&caller))?;
         let _ = self.0.admission.set((presented, slot));
         self.0.introduced.notify_one();
         Ok(())

@@ -12,7 +12,7 @@ use axum::{
 };
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use ipnet::IpNet;
-use strongroom_domain::{Digest, UserId};
+use strongroom_domain::Digest;
 
 use super::Problem;
 use crate::{
@@ -31,7 +31,7 @@ const MESSAGES: NonZeroU32 = NonZeroU32::MIN.saturating_add(599);
 
 /// The rate limits and the concurrency limit of a server. They are kept in memory.
 pub struct RateLimits {
-    callers: DefaultKeyedRateLimiter<UserId>,
+    callers: DefaultKeyedRateLimiter<SlotOwner>,
     /// Unauthenticated requests, by IP range.
     strangers: DefaultKeyedRateLimiter<IpNet>,
     /// The messages of counterparty VASPs, by TLS key.
@@ -57,7 +57,7 @@ impl RateLimits {
         if self.callers.len() > KEPT {
             self.callers.retain_recent();
         }
-        self.callers.check_key(&caller.user).map_err(|_| ApiError::TooMany)
+        self.callers.check_key(&caller.into()).map_err(|_| ApiError::TooMany)
     }
 
     /// Counts a request without a valid credential. Fails if too many have come from the peer's IP
@@ -80,7 +80,7 @@ impl RateLimits {
         load: LoadShedding,
         caller: &Caller,
     ) -> Result<Option<Slot>, ApiError> {
-        let slot = self.slot(load, SlotOwner::Caller(caller.user))?;
+        let slot = self.slot(load, caller.into())?;
         if slot.is_some() {
             self.take(caller)?;
         }

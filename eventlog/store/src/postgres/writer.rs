@@ -60,7 +60,7 @@ enum WriterError {
     )]
     Timeout(#[from] Elapsed),
     #[error(
-        "PostgreSQL hasn't confirmed our lock for ten seconds, so another server may have taken \
+        "PostgreSQL no longer confirms our lock, so another server may have taken \
         over, and the last appends may or may not have been stored: check the network"
     )]
     LeaseExpired,
@@ -87,7 +87,7 @@ impl Lease {
         &self,
         statement: impl Future<Output = Result<T, E>>,
     ) -> Result<T, WriterError> {
-        let expired = async { while timeout(LEASE, Box::pin(self.confirmed())).await.is_ok() {} };
+        let expired = async { while timeout(LEASE, Box::pin(self.is_held())).await == Ok(true) {} };
         tokio::select! {
             biased;
             result = timeout(DATABASE_TIMEOUT, statement) => result?.map_err(Into::into),
@@ -95,13 +95,13 @@ impl Lease {
         }
     }
 
-    /// Returns once another connection has seen the lock. It sleeps first, so that a statement of
-    /// normal duration opens no connection.
-    async fn confirmed(&self) {
+    /// Waits until another connection can tell whether the lock is held. It sleeps first, so that a
+    /// statement of normal duration opens no connection.
+    async fn is_held(&self) -> bool {
         loop {
             sleep(LEASE / 5).await;
-            if matches!(self.target.holds_lock(self.backend).await, Ok(true)) {
-                return;
+            if let Ok(is_held) = self.target.holds_lock(self.backend).await {
+                return is_held;
             }
         }
     }

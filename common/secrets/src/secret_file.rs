@@ -10,7 +10,7 @@ use std::{
 };
 
 use rustix::{
-    fs::{StatVfsMountFlags, fgetxattr, fstatvfs},
+    fs::{StatVfsMountFlags, fgetxattr, fstatfs, fstatvfs},
     io::Errno,
     process::{getegid, geteuid},
 };
@@ -183,11 +183,13 @@ fn is_systemd_credential(file: &File, metadata: &Metadata) -> bool {
 }
 
 /// Recognizes a file of a Kubernetes Secret, which can't be given to the pod's user: it belongs to
-/// root and the pod's `fsGroup`. The mount must be read-only, as it always is in a pod, so that an
-/// ordinary file that a shared group can read is still rejected.
+/// root and the pod's `fsGroup`. It must be on a read-only tmpfs, as it always is in a pod, so that an
+/// ordinary file that a shared group can read is still rejected, even under `ProtectSystem=strict`.
 ///
 /// `strongroom-store` repeats this check for database passwords.
 pub(crate) fn is_kubernetes_secret(file: &File) -> bool {
+    /// From statfs(2).
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
     let is_for_our_group = file.metadata().is_ok_and(|metadata| {
         (metadata.uid(), metadata.gid()) == (0, getegid().as_raw())
             && matches!(metadata.mode() & 0o7777, 0o440 | 0o640)
@@ -196,6 +198,7 @@ pub(crate) fn is_kubernetes_secret(file: &File) -> bool {
     is_for_our_group
         && matches!(acl, Err(Errno::NODATA | Errno::NOTSUP))
         && fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+        && fstatfs(file).is_ok_and(|mount| mount.f_type == TMPFS_MAGIC)
 }
 
 /// Checks a POSIX ACL: a 4-byte version, then entries of tag (2 bytes), permissions (2) and ID (4),

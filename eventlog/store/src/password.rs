@@ -8,7 +8,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::{StatVfsMountFlags, fgetxattr, fstatvfs};
+use rustix::fs::{StatVfsMountFlags, fgetxattr, fstatfs, fstatvfs};
 use rustix::io::Errno;
 use rustix::process::getegid;
 use zeroize::Zeroizing;
@@ -68,8 +68,10 @@ impl Password {
 }
 
 /// Recognizes a file of a Kubernetes Secret: root's, readable by our group alone, and on a
-/// read-only mount. It must agree with the check in `strongroom-secrets`, which is in a higher layer.
+/// read-only tmpfs. It must agree with the check in `strongroom-secrets`, which is in a higher layer.
 fn is_kubernetes_secret(file: &File) -> bool {
+    /// From statfs(2).
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
     let is_for_our_group = file.metadata().is_ok_and(|metadata| {
         (metadata.uid(), metadata.gid()) == (0, getegid().as_raw())
             && matches!(metadata.mode() & 0o7777, 0o440 | 0o640)
@@ -78,6 +80,7 @@ fn is_kubernetes_secret(file: &File) -> bool {
     is_for_our_group
         && matches!(acl, Err(Errno::NODATA | Errno::NOTSUP))
         && fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+        && fstatfs(file).is_ok_and(|mount| mount.f_type == TMPFS_MAGIC)
 }
 
 #[cfg(test)]

@@ -127,6 +127,7 @@ fn only_a_mounted_secret_may_be_read_by_a_group(root: &Path) {
     let [writable, mounted] = ["writable", "mounted"].map(|name| root.join(name));
     fs::create_dir(&writable).unwrap();
     fs::create_dir(&mounted).unwrap();
+    run(Command::new("mount").args(["-t", "tmpfs", "tmpfs"]).arg(&writable));
     run(Command::new("mount").args(["-o", "bind,ro"]).args([&writable, &mounted]));
     let file = writable.join("secret");
     fs::write(&file, "secret").unwrap();
@@ -149,7 +150,7 @@ fn only_a_mounted_secret_may_be_read_by_a_group(root: &Path) {
     assert_eq!(accepted(&writable), [false; 2]);
     run(Command::new("setfacl").args(["-m", "u:1:r"]).arg(&file));
     assert_eq!(accepted(&mounted), [false; 2]);
-    run(Command::new("umount").arg(&mounted));
+    run(Command::new("umount").args([&mounted, &writable]));
 }
 
 /// Makes PostgreSQL accept passwords from pods, and returns the URL at which they reach `location`.

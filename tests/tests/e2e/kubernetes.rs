@@ -72,6 +72,7 @@ fn the_chart_pays_each_withdrawal_once_while_active_pods_are_deleted() {
     for (transfer, _) in &acknowledged {
         mirror.wait(&format!("/transactions/{transfer}"), TIMEOUT, |it| it["state"] == "confirmed");
     }
+    assert!(kubectl("logs test-mirror-0").contains(r#""route":"/api/v1/transactions/{id}""#));
     let genesis = &desk.institution.genesis;
     let (code, report) = desk.replay(&["verify", &location, "--genesis", genesis]);
     assert_eq!(code, 0, "{report}");
@@ -225,7 +226,7 @@ fn prepare_release(strongroom: &mut Deployment, postgres: &Cluster, database: &s
         "server": { "host": HOSTS[0], "database": database, "config": tables("[[signers]]") },
         "compliance": { "host": HOSTS[1], "serviceAccountId": compliance },
         "observer": { "serviceAccountId": observer["service_account"], "config": tables("[[nodes]]") },
-        "mirror": { "host": HOSTS[2], "serviceAccountId": mirror.id },
+        "mirror": { "host": HOSTS[2], "serviceAccountId": mirror.id, "config": "access_log = \"/dev/stderr\"" },
     });
     for name in SERVICES {
         let directory = format!("--from-file {}", strongroom.root.join(name).display());

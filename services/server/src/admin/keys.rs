@@ -36,11 +36,12 @@ pub(crate) enum KeysCommand {
     },
     /// Copy another server's keys into the data directory.
     ///
-    /// Use it for a new standby, and after `keys rotate`. Stop this server first. The keys stay
+    /// The Helm chart runs it before each start. Stop this server first. The keys stay
     /// encrypted, and a log key that the source lacks is never replaced.
     #[command(after_help = "Example:\n  strongroom-server keys import /var/tmp/keys")]
     Import {
-        /// Directory with that server's `seal`, `*.sealed` and `server.json`.
+        /// Directory with that server's `seal`, `*.sealed` and `server.json`. It must be private to the
+        /// server's user.
         directory: PathBuf,
         #[command(flatten)]
         server: ServerConfigFile,

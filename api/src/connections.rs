@@ -2,7 +2,16 @@
 //! any that don't send a complete request in time. It also terminates mutual TLS, which
 //! counterparty VASPs use to connect to the compliance server.
 
-use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::{
     Router,
@@ -33,6 +42,10 @@ use crate::{
 /// How long to pause after the system has run out of file descriptors or memory.
 const EXHAUSTED_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long a `GET` or `HEAD` request may continue during shutdown. Followers always have a long poll
+/// open, and a standby can't take over while the server waits for it.
+const READ_GRACE: Duration = Duration::from_millis(500);
+
 /// A listening socket and the routes that it serves.
 pub struct Serving {
     /// The bound socket.
@@ -54,7 +67,7 @@ pub struct Serving {
 pub struct Certificate(pub CertificateDer<'static>);
 
 impl Serving {
-    /// Serves HTTP/1.1 until `stop` becomes true and all in-flight requests have completed.
+    /// Serves HTTP/1.1 until `stop` becomes true and all in-flight writes have completed.
     /// WebSockets don't count as connections, because subscriptions have their own limit.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
         let Self { listener, router, proxies, limits, tls } = self;
@@ -143,7 +156,10 @@ impl AcceptedConnection {
         certificate: Option<Certificate>,
     ) {
         let Self { http, peer, router, mut stop } = self;
+        let is_read = Arc::new(AtomicBool::new(false));
+        let current_is_read = Arc::clone(&is_read);
         let service = service_fn(move |mut request: Request<Incoming>| {
+            current_is_read.store(request.method().is_safe(), Ordering::Relaxed);
             request.extensions_mut().insert(ConnectInfo(peer));
             if let Some(certificate) = certificate.clone() {
                 request.extensions_mut().insert(certificate);
@@ -157,7 +173,11 @@ impl AcceptedConnection {
             ended = served.as_mut() => ended,
             _ = stop_requested => {
                 served.as_mut().graceful_shutdown();
-                served.await
+                if is_read.load(Ordering::Relaxed) {
+                    timeout(READ_GRACE, served).await.unwrap_or(Ok(()))
+                } else {
+                    served.await
+                }
             }
         };
         if let Err(error) = ended {

@@ -52,3 +52,17 @@ async fn no_token_and_no_passphrase_is_in_the_log_or_the_public_files() {
         }
     }
 }
+
+/// Otherwise every planned failover would wait for the followers.
+#[tokio::test]
+async fn a_stopping_server_cuts_off_long_polls() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let url = format!("{}/api/v1/log/entries?after=1000000&wait_s=20", server.origin());
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let poll = tokio::spawn(client.get(url).bearer_auth(&eve).send());
+    server.get(&eve, "/log/head").await;
+    server.stop().await;
+    assert!(poll.await.unwrap().is_err());
+}

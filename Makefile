@@ -1,7 +1,7 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start sandbox example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
-        docs lint test test-docs test-e2e test-all attack deny fuzz bench bench-peers packages
+        docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-peers packages
 
 help:
 	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
@@ -21,7 +21,8 @@ help:
 	@echo "make lint                      rustfmt, shellcheck and clippy"
 	@echo "make test                      unit, property, conformance and API tests, and end-to-end withdrawals"
 	@echo "make test-docs                 check the site's search and diagrams in a browser"
-	@echo "make test-e2e                  the other end-to-end and browser tests"
+	@echo "make test-e2e                  the other end-to-end and browser tests that CI runs"
+	@echo "make test-slow                 those that don't fit into CI's hour"
 	@echo "make test-all                  everything, for hours; PARTS='vault geth' runs only those (CONTRIBUTING.md)"
 	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
 	@echo "make deny                      check licenses and sources of all dependencies (needs cargo-deny)"
@@ -85,6 +86,9 @@ test:
 
 test-e2e:
 	@scripts/test e2e
+
+test-slow:
+	@scripts/test slow
 
 test-all:
 	@scripts/test all $(PARTS)

@@ -97,7 +97,8 @@ async fn a_compromised_provider_only_reads() {
     empower_ada(&home);
     let invitation = home.invite("ada");
     let (_provider, settings) = provider(&home, &Value::Null);
-    let server = home.serve_with_at(&settings, &TestClock::default()).await;
+    let clock = TestClock::default();
+    let server = home.serve_with_at(&settings, &clock).await;
     let mut attacker = Browser::new(&server);
     attacker.enter_by_sso("ada").await;
     attacker.enroll("mallory").await.is_problem(403, "invitation-refused");
@@ -108,6 +109,8 @@ async fn a_compromised_provider_only_reads() {
     ada.enter(reply);
 
     for _ in 0..9 {
+        // The oldest session is evicted, and a stopped clock would leave that choice to chance.
+        clock.pass(1);
         attacker.enter_by_sso("ada").await;
     }
     assert_eq!(ada.get("/sessions").await.good()["data"].as_array().unwrap().len(), 1 + 8);
@@ -148,7 +151,7 @@ async fn a_compromised_provider_only_reads() {
     attacker.own("POST", "/transactions", &withdrawal).await.is_problem(403, "step-up-needed");
     server.stop().await;
 
-    let server = home.serve_at(&TestClock::default()).await;
+    let server = home.serve_at(&clock).await;
     let mut browser = Browser::new(&server);
     browser.cookie = attacker.cookie;
     browser.get("/me").await.is_problem(401, "unauthenticated");

@@ -12,6 +12,8 @@ services:
     build: target/packages/sandbox
     # The sandbox's links and passkeys are for localhost:3008, so both sides need this port.
     ports: ["127.0.0.1:3008:3008"]
+    # Podman 4 reports a network's name as its ID. On a network of its own, each `up` would replace the container.
+    network_mode: bridge
     read_only: true
     tmpfs: ["/tmp:mode=1777"]
     cap_drop: [ALL]

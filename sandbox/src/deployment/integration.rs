@@ -87,7 +87,11 @@ fn configure_compliance(deployment: &Deployment) -> (PathBuf, String) {
 }
 
 /// Enrolls an auto-approver, and starts it in a directory named after it.
-fn start_auto_approver(deployment: &Deployment, name: &str, orders: &OrderCallback) -> Process {
+pub(super) fn start_auto_approver(
+    deployment: &Deployment,
+    name: &str,
+    orders: &OrderCallback,
+) -> Process {
     let desk = &deployment.desk;
     let directory = deployment.root.join(name);
     std::fs::create_dir_all(&directory).expect("a directory");

@@ -48,8 +48,8 @@ impl Deployment {
                 .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
             (wallets, contract)
         });
-        let asset: Asset = "ethereum-dev/usdx".parse().expect("an asset");
-        desk.admit(asset, &format!("erc20:{contract}"));
+        let token = self.admit_sample_token(contract);
+        let SampleToken { asset, ref contract, .. } = token;
         desk.keep_up(&ether);
         enact_policy(desk, asset, has_auto_approvers);
 
@@ -71,7 +71,7 @@ impl Deployment {
         for (custody, amount) in ethers {
             networks.ethereum.fund(&custody.address, amount);
         }
-        networks.ethereum.pay_token(&contract, &tokens.address, 12_500 * USDX);
+        networks.ethereum.pay_token(contract, &tokens.address, 12_500 * USDX);
         networks.mine(LITECOIN, CONFIRMED_DEPTH);
         networks.mine(ETHEREUM, CONFIRMED_DEPTH);
         // The house account in ether is left out, because the fees of sweeps change its balance at
@@ -81,6 +81,13 @@ impl Deployment {
         {
             desk.await_available(&custody.account, amount);
         }
+        token
+    }
+
+    /// Admits a deployed [`COIN`] as USDX.
+    pub(super) fn admit_sample_token(&self, contract: String) -> SampleToken {
+        let asset: Asset = "ethereum-dev/usdx".parse().expect("an asset");
+        self.desk.admit(asset, &format!("erc20:{contract}"));
         SampleToken { asset, contract, decimals: 6 }
     }
 }
@@ -93,11 +100,14 @@ fn hot_wallet(desk: &Desk, network: Network, protocol: Protocol) -> Custody {
     house
 }
 
-/// Removes every network but the two local ones from a policy. The proxy guards only REST, so the
-/// server itself must refuse a wallet on a mainnet.
-fn admit_only_local_networks(policy: &mut Value) {
+/// Removes all other networks from a policy. On these two, it allows any destination, and it enables
+/// book transfers.
+pub(super) fn admit_only(policy: &mut Value, networks: [Network; 2]) {
+    let any = |network| json!({ "network": network, "address": "any", "label": "clients" });
+    policy["destinations"] = json!(networks.map(any));
+    policy["book_transfers"] = json!([{ "approvals": 2, "group": "approvers" }]);
     let confirmations = policy["confirmations"].as_object_mut().expect("an object");
-    let is_local = |name: &str| [LITECOIN.name(), ETHEREUM.name()].contains(&name);
+    let is_local = |name: &str| networks.iter().any(|network| network.name() == name);
     let others = confirmations.keys().filter(|name| !is_local(name));
     let asset_prefixes: Vec<_> = others.map(|name| format!("\"{name}/")).collect();
     confirmations.retain(|name, _| is_local(name));
@@ -111,27 +121,30 @@ fn admit_only_local_networks(policy: &mut Value) {
 /// book transfers, and requires an observer.
 fn enact_policy(desk: &Desk, token: Asset, has_auto_approvers: bool) {
     let mut policy = desk.policy();
-    admit_only_local_networks(&mut policy);
-    let any =
-        |network: Network| json!({ "network": network, "address": "any", "label": "clients" });
-    policy["destinations"] = json!([any(LITECOIN), any(ETHEREUM)]);
+    // The proxy guards only REST, so the server itself must refuse a wallet on a mainnet.
+    admit_only(&mut policy, [LITECOIN, ETHEREUM]);
     policy["rules"].as_array_mut().expect("a list").extend([
         daily_limit(LITECOIN.native_asset(), 1_000 * LTC),
         daily_limit(ETHEREUM.native_asset(), 1_000 * ETH),
         daily_limit(token, 1_000_000 * USDX),
         json!({ "id": "observed", "effect": { "cleared": { "check": "observers:1", "max_age_s": 86_400 } } }),
     ]);
-    policy["book_transfers"] = json!([{ "approvals": 2, "group": "approvers" }]);
     if has_auto_approvers {
-        for part in ["rules", "book_transfers"] {
-            let text = policy[part].to_string().replace("\"approvers\"", "\"auto-approvers\"");
-            policy[part] = text.parse().expect("JSON");
-        }
+        leave_to_auto_approvers(&mut policy);
     }
     desk.enact(policy);
 }
 
-fn daily_limit(asset: Asset, units: u128) -> Value {
+/// Makes auto-approvers, instead of humans, approve a policy's withdrawals and book transfers.
+pub(super) fn leave_to_auto_approvers(policy: &mut Value) {
+    for part in ["rules", "book_transfers"] {
+        let text = policy[part].to_string().replace("\"approvers\"", "\"auto-approvers\"");
+        policy[part] = text.parse().expect("JSON");
+    }
+}
+
+/// Returns a velocity rule that limits each wallet to `units` of an asset per day.
+pub(super) fn daily_limit(asset: Asset, units: u128) -> Value {
     let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
     let max = json!({ "amount": { "asset": asset, "units": units.to_string() } });
     json!({ "id": id, "effect": { "velocity": { "window_s": 86_400, "per": "wallet", "max": max } } })

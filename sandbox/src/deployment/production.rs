@@ -1,0 +1,121 @@
+//! An exchange's deployment as the guides recommend it, for the production benchmark: the log in
+//! PostgreSQL, four signers, a mirror, an observer, a compliance server and two auto-approvers.
+//! Every service keeps its default timing and limits.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_store_testkit::postgres::Cluster;
+
+use super::{
+    ComplianceServer, Deployment, Desk, Mirror, Networks, OrderCallback,
+    integration::start_auto_approver,
+    sample_data::{SampleToken, admit_only, daily_limit, leave_to_auto_approvers},
+};
+use crate::{
+    journey::{Custody, unowned_address},
+    regtest::{COIN, process::Process},
+};
+
+const BITCOIN: Network = Network::BITCOIN_REGTEST;
+const ETHEREUM: Network = Network::ETHEREUM_DEV;
+
+/// The house funds with which each wallet starts, in a single deposit.
+const HOUSE_SATOSHIS: u128 = 1_000_000_000;
+const HOUSE_WEI: u128 = 1_000_000_000_000_000_000_000;
+/// A daily limit that no benchmark reaches, in base units.
+const HIGH_LIMIT: u128 = 1_000_000_000_000_000_000_000;
+/// How long a Bitcoin withdrawal waits for others to share its transaction, in milliseconds.
+const BATCH_MS: u64 = 1_000;
+
+/// A running production deployment. Dropping it kills all its processes.
+pub struct ProductionDeployment {
+    /// The custody server, the signers, the observer and the chain nodes.
+    pub deployment: Deployment,
+    /// The mirror, which the exchange calls.
+    pub mirror: Mirror,
+    /// The house account of the Bitcoin wallet, whose key is FROST.
+    pub bitcoin: Custody,
+    /// The house account of the Ethereum wallet, whose key is threshold ECDSA.
+    pub ethereum: Custody,
+    /// The ERC-20 token.
+    pub token: SampleToken,
+    /// For each protocol, the time from requesting a key until it was active. MPC keys are 2-of-3.
+    pub key_generation: Vec<(Protocol, Duration)>,
+    /// The location of the event log.
+    pub log: String,
+    _compliance: ComplianceServer,
+    _auto_approvers: [Process; 2],
+    /// The log's database server. Declared last so that it outlives its clients.
+    pub database: Cluster,
+}
+
+impl ProductionDeployment {
+    /// Starts the deployment in an empty directory. `kyt_url` is a screening service's adapter.
+    pub fn start(root: &Path, orders: &OrderCallback, kyt_url: &str) -> Self {
+        let database = Cluster::start();
+        let log = database.database();
+        let mut deployment = Deployment::initialize(root, Networks::start(), None, Some(&log));
+        deployment.batch(BITCOIN, BATCH_MS);
+        deployment.enroll_observer("");
+        deployment.slow_down_polling();
+
+        let desk = &deployment.desk;
+        let protocols =
+            [Protocol::FrostSecp256k1Tr, Protocol::Dkls23Secp256k1, Protocol::Pkcs11Secp256k1];
+        let mut key_generation = Vec::new();
+        let [frost, ecdsa, _hsm] = protocols.map(|protocol| {
+            let started = Instant::now();
+            let key = desk.key_of(protocol);
+            key_generation.push((protocol, started.elapsed()));
+            key
+        });
+        let bitcoin = desk.house_custody(frost, BITCOIN);
+        let ethereum = desk.house_custody(ecdsa, ETHEREUM);
+        // Only now, because a server refuses signed requests during its first ten seconds.
+        deployment.observer().start();
+        let desk = &deployment.desk;
+        let token = deployment.admit_sample_token(deployment.networks.ethereum.deploy(COIN));
+        for (house, amount) in [(&bitcoin, HOUSE_SATOSHIS), (&ethereum, HOUSE_WEI)] {
+            deployment.deposit(house, amount);
+            desk.keep_up(house);
+        }
+
+        let listed = unowned_address(ETHEREUM);
+        let mut compliance = ComplianceServer::start(&deployment, "529900T8BM49AURSDO55", &listed);
+        compliance.restart_with(&format!("[[service]]\nname = \"kyt\"\nurl = {kyt_url:?}\n"));
+        let auto_approvers = ["auto-approver-1", "auto-approver-2"]
+            .map(|name| start_auto_approver(&deployment, name, orders));
+        enact_policy(desk, token.asset);
+        let mirror = deployment.start_mirror(|_| ());
+        Self {
+            deployment,
+            mirror,
+            bitcoin,
+            ethereum,
+            token,
+            key_generation,
+            log,
+            _compliance: compliance,
+            _auto_approvers: auto_approvers,
+            database,
+        }
+    }
+}
+
+/// Lets auto-approvers pay any address that passes screening, within velocity limits.
+fn enact_policy(desk: &Desk, token: Asset) {
+    let mut policy = desk.policy();
+    admit_only(&mut policy, [BITCOIN, ETHEREUM]);
+    let assets = [BITCOIN.native_asset(), ETHEREUM.native_asset(), token];
+    let mut rules = Vec::from(assets.map(|asset| daily_limit(asset, HIGH_LIMIT)));
+    let kyt = json!({ "cleared": { "check": "service:kyt", "max_age_s": 86_400 } });
+    rules.push(json!({ "id": "kyt", "effect": kyt }));
+    policy["rules"].as_array_mut().expect("a list").extend(rules);
+    policy["compliance"]["services"] = json!({ "kyt": { "low": "clear" } });
+    policy["gas_station"][ETHEREUM.name()]["per_day"] = Value::from(HOUSE_WEI.to_string());
+    leave_to_auto_approvers(&mut policy);
+    desk.enact(policy);
+}

@@ -1,7 +1,7 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start sandbox example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
-        docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-peers packages
+        docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-all bench-peers packages
 
 help:
 	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
@@ -27,7 +27,8 @@ help:
 	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
 	@echo "make deny                      check licenses and sources of all dependencies (needs cargo-deny)"
 	@echo "make fuzz                      two nights of fuzzing (docs/internals/fuzzing.md)"
-	@echo "make bench                     the benchmarks of docs/reference/benchmarks.md"
+	@echo "make bench                     measure a production deployment, and plot the results"
+	@echo "make bench-all                 all benchmarks of docs/reference/benchmarks.md (hours)"
 	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
 	@echo "make packages                  Debian packages and images in target/packages, and what compose.yaml needs"
 
@@ -110,7 +111,12 @@ fuzz:
 	scripts/fuzz $(NIGHT) others
 
 bench:
+	@scripts/install softhsm litecoind postgres anvil bitcoin python_sdk matplotlib
+	scripts/bench production
+
+bench-all:
 	@scripts/install
+	@scripts/install matplotlib
 	scripts/bench
 
 bench-peers:

@@ -28,6 +28,9 @@ pub const LOG_POSITION_HEADER: &str = "strongroom-log-position";
 pub const NO_CHECKPOINT_YET: &str = "there is no checkpoint yet";
 /// The request timeout, including the time that the server spends long polling.
 const TIMEOUT: Duration = Duration::from_mins(2);
+/// An idle connection is reused for this long. The server closes it after ten seconds, which a
+/// follower doesn't notice while it sleeps between two attempts.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request's signature is valid, in seconds.
 const SIGNATURE_VALID_S: u64 = 30;
 
@@ -96,7 +99,10 @@ struct FeedEntry {
 impl Client {
     /// Creates a client. `url` must be the origin from the server's configuration, without a path.
     pub fn new(url: &str, identity: Identity) -> Result<Self, reqwest::Error> {
-        let http = strongroom_http::direct_builder().timeout(TIMEOUT).build()?;
+        let http = strongroom_http::direct_builder()
+            .timeout(TIMEOUT)
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .build()?;
         let url = url.trim_end_matches('/').to_owned();
         Ok(Self { http, url, identity: Arc::new(identity) })
     }

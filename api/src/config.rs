@@ -433,6 +433,7 @@ impl Config {
             password_file: self.log_store.password_file.clone(),
             // Each commit also wakes the projections, the jobs and the connections to signers.
             max_commit_pause: Duration::from_millis(10),
+            cache_appended_for: Duration::from_secs(10),
             ..StoreOptions::default()
         }
     }

@@ -65,6 +65,7 @@ mod password;
 mod postgres;
 mod proof;
 mod read;
+mod recent;
 mod sequencer;
 mod sql;
 mod sqlite;

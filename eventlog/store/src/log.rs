@@ -24,6 +24,8 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Readers see only durable entries, in order and without gaps. Each record is checked against its
 /// payload, its neighbors on the page and the position it is stored under. A missing or mismatched
 /// entry yields [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
+///
+/// New entries may come from memory: see [`crate::StoreOptions::cache_appended_for`].
 pub trait ReadLog: Send + Sync {
     /// Returns the position and hash of the last durable entry.
     fn head(&self) -> Head;
@@ -37,14 +39,6 @@ pub trait ReadLog: Send + Sync {
         from: Position,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>>;
-
-    /// Reads a page for a [`Subscription`].
-    ///
-    /// Subscriptions tend to request the same recent entries, so a backend may override this to
-    /// serve them all from one read.
-    fn read_next(&self, from: Position) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        self.read_from(from, PAGE_LIMIT)
-    }
 
     /// Returns the outcome stored under `caller`'s idempotency key, if any.
     fn outcome<'a>(
@@ -166,7 +160,7 @@ impl Subscription {
     pub async fn next_batch(&mut self) -> Result<Vec<Record>, ReadError> {
         let next = self.next;
         let closed = self.heads.wait_for(|head| head.position >= next).await.is_err();
-        let batch = self.log.read_next(next).await?;
+        let batch = self.log.read_from(next, PAGE_LIMIT).await?;
         match batch.last() {
             Some(last) => {
                 self.next = last.entry.position.next().ok_or(ReadError::Closed)?;

@@ -73,6 +73,10 @@ pub struct StoreOptions {
     /// Pausing lets more appends share a commit, which saves CPU time. A lone caller is never
     /// delayed.
     pub max_commit_pause: Duration,
+    /// For how long an appended entry is served from memory. Zero disables that cache.
+    ///
+    /// Tampering with an entry in the database goes unnoticed for this long.
+    pub cache_appended_for: Duration,
     /// The size of the SQLite writer's page cache, in KiB. It mostly holds the index of idempotency
     /// keys.
     pub writer_cache_kib: u32,
@@ -89,6 +93,7 @@ impl Default for StoreOptions {
             queue: 4096,
             batch: 1024,
             max_commit_pause,
+            cache_appended_for: Duration::ZERO,
             writer_cache_kib: 64 * 1024,
             readers: 4,
             password_file: None,

@@ -1,6 +1,6 @@
 //! The records that a log returns to readers, the integrity checks on them, and read errors.
 //!
-//! Every backend builds its pages with [`Record::checked`] and [`Continuity`]. An *entry* is a
+//! Every backend verifies what it reads with [`Record::checked`] and [`Continuity`]. An *entry* is a
 //! small header that commits to its *payload* and to the previous entry's hash. That hash is called
 //! a *leaf*, because it is also a leaf of the log's Merkle tree.
 

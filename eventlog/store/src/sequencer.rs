@@ -24,6 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::append::{Append, AppendError, Appended, Idempotency, StoredOutcome};
 use crate::log::{BoxFuture, RawOutcome};
 use crate::open::StoreOptions;
+use crate::recent::RecentEntries;
 use crate::tip::{CheckedAppend, Row, Tip};
 use crate::tree::CompletedHashes;
 
@@ -72,6 +73,7 @@ pub struct Sequencer {
     requests: mpsc::Receiver<QueuedAppend>,
     report: Arc<SequencerReport>,
     heads: watch::Sender<Head>,
+    recent: RecentEntries,
     /// The durable end of the log.
     tip: Tip,
     max_appends: usize,
@@ -180,6 +182,7 @@ impl Sequencer {
             requests,
             report,
             heads: watch::Sender::new(tip.head),
+            recent: RecentEntries::new(options.cache_appended_for),
             tip,
             max_appends: options.batch.max(1),
             max_pause: options.max_commit_pause,
@@ -194,6 +197,11 @@ impl Sequencer {
     /// Returns a receiver that tracks the durable head.
     pub fn heads(&self) -> watch::Receiver<Head> {
         self.heads.subscribe()
+    }
+
+    /// Returns the cache that receives each batch once it is durable.
+    pub(crate) fn recent(&self) -> RecentEntries {
+        self.recent.clone()
     }
 
     /// Waits for an append. Returns `false` once the queue is closed and empty. This is
@@ -269,6 +277,8 @@ impl Sequencer {
             u32::try_from(self.callers.len().saturating_sub(1)).unwrap_or(u32::MAX);
         self.pause = PAUSE_PER_APPEND.saturating_mul(further_appends).min(self.max_pause);
         self.tip = batch.tip;
+        // Before the new head, so that the readers whom it wakes find their entries.
+        self.recent.extend(batch.rows);
         if self.tip.head != batch.before {
             self.heads.send_replace(self.tip.head);
         }

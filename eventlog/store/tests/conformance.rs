@@ -1,6 +1,13 @@
 //! Runs the conformance suites from `strongroom_store_testkit`, which every storage backend must
 //! pass, against the SQLite and in-memory logs.
 
+#![allow(
+    clippy::unwrap_used,
+    reason = "clippy treats helpers of an integration test as product code"
+)]
+
+use std::time::Duration;
+
 use strongroom_store::{LogLocation, SqliteLog, StoreOptions};
 use strongroom_store_testkit::MemoryLog;
 use strongroom_store_testkit::{append_after, as_object, durable_suite, key_values_suite, suite};
@@ -10,28 +17,31 @@ async fn memory_conforms() {
     suite(async || MemoryLog::default()).await;
 }
 
-#[tokio::test]
-async fn sqlite_conforms() {
+async fn sqlite_suite(options: &StoreOptions) {
     let directory = tempfile::tempdir().unwrap();
     let number = std::cell::Cell::new(0);
     suite(async || {
         number.set(number.get() + 1);
-        SqliteLog::open(directory.path().join(format!("{}.db", number.get()))).unwrap()
+        SqliteLog::open_with(directory.path().join(format!("{}.db", number.get())), options)
+            .unwrap()
     })
     .await;
 }
 
 #[tokio::test]
+async fn sqlite_conforms() {
+    sqlite_suite(&StoreOptions::default()).await;
+}
+
+#[tokio::test]
 async fn sqlite_conforms_with_batch_size_one() {
-    let directory = tempfile::tempdir().unwrap();
-    let number = std::cell::Cell::new(0);
-    let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
-    suite(async || {
-        number.set(number.get() + 1);
-        SqliteLog::open_with(directory.path().join(format!("{}.db", number.get())), &options)
-            .unwrap()
-    })
-    .await;
+    sqlite_suite(&StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() }).await;
+}
+
+#[tokio::test]
+async fn sqlite_conforms_with_cached_entries() {
+    let cache_appended_for = Duration::MAX;
+    sqlite_suite(&StoreOptions { cache_appended_for, ..StoreOptions::default() }).await;
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
@@ -91,7 +92,12 @@ impl DataDirectory {
     /// Opens the copy of the log for appending. Fails while another process has it open.
     pub(crate) fn open_log(&self) -> Result<SqliteLog> {
         // A mirror stores no idempotency keys, so it only ever writes the last pages.
-        let options = StoreOptions { writer_cache_kib: 512, readers: 2, ..StoreOptions::default() };
+        let options = StoreOptions {
+            writer_cache_kib: 512,
+            readers: 2,
+            cache_appended_for: Duration::from_secs(10),
+            ..StoreOptions::default()
+        };
         SqliteLog::open_with(self.log(), &options).context("can't open the copy of the log")
     }
 

@@ -24,6 +24,7 @@ use crate::append::{Append, AppendError, Appended, StoredOutcome};
 use crate::log::{AppendLog, BoxFuture, ReadLog, SplitLog, Subscription};
 use crate::open::{OpenError, StoreOptions};
 use crate::read::{ReadError, Record};
+use crate::recent::RecentEntries;
 use crate::sequencer::{AppendQueue, Sequencer, spawn_thread};
 pub use audit::PostgresAudit;
 use connections::Connections;
@@ -48,6 +49,7 @@ pub struct PostgresLog {
 #[derive(Clone)]
 struct ReadHalf {
     readers: Arc<Connections>,
+    recent: RecentEntries,
     heads: watch::Receiver<Head>,
 }
 
@@ -68,10 +70,10 @@ impl PostgresLog {
         })?;
         let thread_ended =
             |_| Err(OpenError::Unavailable("the sequencer's thread ended".to_owned()));
-        let (queue, heads) = response.await.unwrap_or_else(thread_ended)?;
+        let (queue, recent, heads) = response.await.unwrap_or_else(thread_ended)?;
         let queue = queue.with_thread(thread);
         let readers = Arc::new(Connections::open(&target, options, READER).await?);
-        Ok(Self { queue, reading: ReadHalf { readers, heads } })
+        Ok(Self { queue, reading: ReadHalf { readers, recent, heads } })
     }
 
     /// Validates the URL and the password file without connecting.
@@ -85,13 +87,16 @@ impl PostgresLog {
     }
 }
 
+/// The ends of a sequencer that other threads hold.
+type Opened = (AppendQueue, RecentEntries, watch::Receiver<Head>);
+
 /// The body of the sequencer's thread. Opens the writing session, reports the result to `opened`,
 /// and stores appends until the log is closed. It has its own runtime, so that other tasks can't
 /// delay it.
 fn write_log(
     target: &Target,
     options: &StoreOptions,
-    opened: oneshot::Sender<Result<(AppendQueue, watch::Receiver<Head>), OpenError>>,
+    opened: oneshot::Sender<Result<Opened, OpenError>>,
 ) {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -101,7 +106,7 @@ fn write_log(
         Ok((session, tip)) => {
             let (sequencer, queue) = Sequencer::new(tip, options);
             // If the caller is gone, this drops the queue, and the session ends immediately.
-            let _ = opened.send(Ok((queue, sequencer.heads())));
+            let _ = opened.send(Ok((queue, sequencer.recent(), sequencer.heads())));
             runtime.block_on(session.run(sequencer));
         }
         Err(error) => drop(opened.send(Err(error))),
@@ -140,6 +145,9 @@ impl ReadLog for ReadHalf {
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
         // Sample the head before the query, so that every entry up to it must be found.
         let durable = self.head().position;
+        if let Some(page) = self.recent.page(from, limit, durable) {
+            return Box::pin(std::future::ready(Ok(page)));
+        }
         let reading: BoxFuture<'_, Result<Vec<Record>, ReadError>> = Box::pin(
             self.readers.run(move |db| Box::pin(query::read_from(db, from, limit, durable))),
         );
@@ -183,12 +191,11 @@ impl ReadLog for ReadHalf {
         &'a self,
         tiles: &'a [Tile],
     ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
-        let tiles = tiles.to_vec();
+        let (tiles, recent) = (tiles.to_vec(), self.recent.clone());
         let durable = self.head().position;
-        Box::pin(
-            self.readers
-                .run(move |db| Box::pin(async move { tree::tiles(db, &tiles, durable).await })),
-        )
+        Box::pin(self.readers.run(move |db| {
+            Box::pin(async move { tree::tiles(db, &recent, &tiles, durable).await })
+        }))
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

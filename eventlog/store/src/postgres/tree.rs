@@ -9,24 +9,27 @@ use sqlx::postgres::PgConnection;
 use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
+use crate::recent::RecentEntries;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
 use crate::tree::{TileSource, Tree, check_width, leaf_hashes};
 
 /// Returns the hashes of each tile, in a log whose last durable entry is at `durable`.
 pub(crate) async fn tiles(
     db: &mut PgConnection,
+    recent: &RecentEntries,
     tiles: &[Tile],
     durable: Position,
 ) -> Result<Vec<Vec<Digest>>, ReadError> {
     let mut tile_hashes = Vec::with_capacity(tiles.len());
     for tile in tiles {
-        tile_hashes.push(check_width(*tile, hashes(db, *tile, durable).await?)?);
+        tile_hashes.push(check_width(*tile, hashes(db, recent, *tile, durable).await?)?);
     }
     Ok(tile_hashes)
 }
 
 async fn hashes(
     db: &mut PgConnection,
+    recent: &RecentEntries,
     tile: Tile,
     durable: Position,
 ) -> Result<Vec<Digest>, ReadError> {
@@ -39,6 +42,9 @@ async fn hashes(
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
         TileSource::Entries { first, width } => {
+            if let Some(leaves) = recent.leaves(first, width) {
+                return Ok(leaves);
+            }
             let entries: Vec<(Vec<u8>,)> = sqlx::query_as(
                 "SELECT entry FROM strongroom_log.entries WHERE position >= $1 AND position < $2
                  ORDER BY position",
@@ -73,6 +79,7 @@ pub(crate) async fn reopen(db: &mut PgConnection, head: TreeHead) -> Result<Tree
         sqlx::query_as("SELECT level, max(number) FROM strongroom_log.subtrees GROUP BY level");
     check_last_rows(head.size, last_tile, last_subtrees.fetch_all(&mut *db).await?)?;
     let needed = Tree::needed(head.size);
-    let hashes = tiles(db, &needed, position(integer(head.size))?).await?;
+    let hashes =
+        tiles(db, &RecentEntries::default(), &needed, position(integer(head.size))?).await?;
     Tree::reopen(head, &needed.into_iter().zip(hashes).collect::<Tiles>())
 }

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use committer::Committer;
-use newest::NewestEntries;
 use read_only::ReadOnlyError;
 use rusqlite::Connection;
 use strongroom_eventlog::{Digest, Head, Position, Tile};
@@ -19,13 +18,13 @@ use tokio::sync::watch;
 use crate::append::{Append, AppendError, Appended, StoredOutcome};
 use crate::log::{AppendLog, BoxFuture, ReadLog, SplitLog, Subscription};
 use crate::open::{OpenError, StoreOptions};
-use crate::read::{PAGE_LIMIT, ReadError, Record};
+use crate::read::{ReadError, Record};
+use crate::recent::RecentEntries;
 use crate::sequencer::{AppendQueue, Sequencer, spawn_thread};
 
 pub(crate) mod audit;
 mod committer;
 pub(crate) mod key_values;
-mod newest;
 pub(crate) mod query;
 pub(crate) mod read_only;
 pub(crate) mod schema;
@@ -62,7 +61,7 @@ pub struct SqliteLog {
 #[derive(Clone)]
 struct ReadHalf {
     pool: Arc<Pool>,
-    newest: Arc<NewestEntries>,
+    recent: RecentEntries,
     heads: watch::Receiver<Head>,
 }
 
@@ -95,7 +94,7 @@ impl SqliteLog {
         sync_directory(path)?;
         let (sequencer, queue) = Sequencer::new(query::verified_tip(&db)?, options);
         let pool = Arc::new(Pool::open(path, options.readers)?);
-        let reading = ReadHalf { pool, newest: Arc::default(), heads: sequencer.heads() };
+        let reading = ReadHalf { pool, recent: sequencer.recent(), heads: sequencer.heads() };
         let thread = spawn_thread(move || Committer::new(db, lock).run(sequencer))?;
         Ok(Self { queue: queue.with_thread(thread), reading })
     }
@@ -136,15 +135,10 @@ impl ReadLog for ReadHalf {
         Box::pin(async move {
             // Sample the head before the query, so that every entry up to it must be found.
             let durable = self.head().position;
+            if let Some(page) = self.recent.page(from, limit, durable) {
+                return Ok(page);
+            }
             self.pool.with(|db| query::read_from(db, from, limit, durable))
-        })
-    }
-
-    fn read_next(&self, from: Position) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        Box::pin(async move {
-            let durable = self.head().position;
-            let read = || self.pool.with(|db| query::read_from(db, from, PAGE_LIMIT, durable));
-            self.newest.page(from, durable, read)
         })
     }
 
@@ -162,7 +156,7 @@ impl ReadLog for ReadHalf {
     ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
         Box::pin(async move {
             let durable = self.head().position;
-            self.pool.with(|db| tree::tiles(db, tiles, durable))
+            self.pool.with(|db| tree::tiles(db, &self.recent, tiles, durable))
         })
     }
 

@@ -9,6 +9,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
+use crate::recent::RecentEntries;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
 use crate::tree::{CompletedHashes, Subtree, TileSource, Tree, check_width, leaf_hashes};
 
@@ -41,13 +42,19 @@ pub(crate) fn store(
 /// Returns the hashes of each tile, in a log whose last durable entry is at `durable`.
 pub(crate) fn tiles(
     db: &Connection,
+    recent: &RecentEntries,
     tiles: &[Tile],
     durable: Position,
 ) -> Result<Vec<Vec<Digest>>, ReadError> {
-    tiles.iter().map(|tile| check_width(*tile, hashes(db, *tile, durable)?)).collect()
+    tiles.iter().map(|tile| check_width(*tile, hashes(db, recent, *tile, durable)?)).collect()
 }
 
-fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>, ReadError> {
+fn hashes(
+    db: &Connection,
+    recent: &RecentEntries,
+    tile: Tile,
+    durable: Position,
+) -> Result<Vec<Digest>, ReadError> {
     match TileSource::for_tile(tile, durable)? {
         TileSource::LeafTile { index, width } => {
             let stored: Option<Vec<u8>> = db
@@ -58,6 +65,9 @@ fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>,
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
         TileSource::Entries { first, width } => {
+            if let Some(leaves) = recent.leaves(first, width) {
+                return Ok(leaves);
+            }
             let range = params![integer(first.get()), range_end(first.get(), width)];
             let mut statement = db.prepare_cached(LEAVES)?;
             let entries = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;
@@ -81,7 +91,7 @@ pub(crate) fn reopen(db: &Connection, head: TreeHead) -> Result<Tree, ReadError>
     check_last_rows(head.size, last_tile, last_subtrees.collect::<Result<_, _>>()?)?;
     let needed = Tree::needed(head.size);
     let durable = position(integer(head.size))?;
-    let hashes = tiles(db, &needed, durable)?;
+    let hashes = tiles(db, &RecentEntries::default(), &needed, durable)?;
     Tree::reopen(head, &needed.into_iter().zip(hashes).collect::<Tiles>())
 }
 

@@ -29,6 +29,13 @@ async fn postgres_conforms_with_batch_size_one() {
     suite(async || fresh(&options).await).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn postgres_conforms_with_cached_entries() {
+    let cache_appended_for = std::time::Duration::MAX;
+    let options = StoreOptions { cache_appended_for, ..StoreOptions::default() };
+    suite(async || fresh(&options).await).await;
+}
+
 /// The key-value store lives in the log's database, and the read-only role cannot access it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_values_are_stored_in_the_logs_database() {

@@ -14,13 +14,13 @@ use super::{
 use crate::{jobs::blocking, reasons};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, btree_map::Entry},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use strongroom_domain::Reason;
 use strongroom_eventlog::Digest;
-use strongroom_store::{consistency, tree_head};
+use strongroom_store::{ReadError, consistency, tree_head};
 use tokio::{
     sync::{Mutex, mpsc},
     time::timeout,
@@ -62,6 +62,8 @@ struct Draft {
     note: String,
     /// The number of this draft's round.
     round: u64,
+    /// The consistency proofs so far, by their old size. Witnesses usually need the same one.
+    proofs: Mutex<BTreeMap<u64, Vec<Digest>>>,
 }
 
 /// Runs one round for the log's head. Returns the checkpoint's size, or why it isn't witnessed.
@@ -83,7 +85,7 @@ pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64
     let round = shared.last_round.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
     let cosigned = policy.begin(&note).map_err(reasons::own_checkpoint_invalid)?;
     let (posted, mut posts) = mpsc::unbounded_channel();
-    let draft = Draft { shared: Arc::clone(shared), size, note, round };
+    let draft = Draft { shared: Arc::clone(shared), size, note, round, proofs: Mutex::default() };
     // The task outlives the first post, to add the cosignatures of slow witnesses.
     let collecting = tokio::spawn(draft.collect(cosigned, posted));
     match posts.recv().await {
@@ -189,7 +191,16 @@ impl Draft {
             return Ok(Vec::new());
         }
         let log = self.shared.bus.log();
-        let proof = timeout(READ_TIMEOUT, consistency(log.as_ref(), old, self.size)).await;
+        let proving = async {
+            let mut proofs = self.proofs.lock().await;
+            Ok::<_, ReadError>(match proofs.entry(old) {
+                Entry::Occupied(proof) => proof.get().clone(),
+                Entry::Vacant(slot) => {
+                    slot.insert(consistency(log.as_ref(), old, self.size).await?).clone()
+                }
+            })
+        };
+        let proof = timeout(READ_TIMEOUT, proving).await;
         let proof = proof.map_err(|_late| reasons::own_log_unresponsive())?;
         proof.map_err(|error| reasons::own_log_unreadable().with_diagnostic(error))
     }

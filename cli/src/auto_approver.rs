@@ -53,6 +53,11 @@ use crate::{
 
 /// The delay between polls for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
+/// After this many polls without a proposal, the auto-approver waits for an event instead. Events
+/// arrive later than a poll would show them if the log is busy.
+const POLLS_UNTIL_IDLE: u32 = 20;
+/// The longest wait for an event, in seconds.
+const IDLE_WAIT_S: u32 = 15;
 /// How long an approval waits for others to join it in a bulk approval.
 const GATHER_PAUSE: Duration = Duration::from_millis(20);
 /// The backoff between attempts to vote on a proposal.
@@ -137,14 +142,17 @@ impl AutoApprover {
         // The proposals being voted on, plus those whose vote the projections don't show yet.
         let mut taken = BTreeMap::<ProposalId, AbortHandle>::new();
         let mut voting = FuturesUnordered::new();
-        let mut listing = pin!(self.next_waiting());
+        let mut empty_polls = 0_u32;
+        let mut listing = pin!(self.next_waiting(false));
         let mut last_error = String::new();
         loop {
             let listed = tokio::select! {
                 listed = &mut listing => listed,
                 Some(_) = voting.next() => continue,
             };
-            listing.set(self.next_waiting());
+            let is_empty = listed.as_ref().is_ok_and(BTreeSet::is_empty);
+            empty_polls = if is_empty { empty_polls.saturating_add(1) } else { 0 };
+            listing.set(self.next_waiting(empty_polls >= POLLS_UNTIL_IDLE));
             let waiting = match listed {
                 Ok(waiting) => waiting,
                 Err(error) => {
@@ -172,10 +180,31 @@ impl AutoApprover {
         }
     }
 
-    /// Sleeps for the poll interval, then returns the transfers and book transfers awaiting this
-    /// auto-approver's vote.
-    async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
+    /// Sleeps for the poll interval, and if `is_idle` until an approval request changes. Then returns
+    /// the proposals that await this auto-approver's vote.
+    async fn next_waiting(&self, is_idle: bool) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
+        if is_idle && let Err(error) = self.await_change().await {
+            tracing::debug!(%error, "can't wait for events: polling instead");
+        }
+        self.list_waiting().await
+    }
+
+    /// Waits up to [`IDLE_WAIT_S`] for an approval request to change, unless one already awaits a vote.
+    async fn await_change(&self) -> Result<()> {
+        let events = "/events?type=approval.updated&limit=1";
+        // The cursor comes first, so that a proposal is either in the list or after the cursor.
+        let newest = self.server.get(&format!("{events}&order=desc")).await?;
+        let cursor = newest.pointer("/data/0/cursor").and_then(crate::connection::as_cursor);
+        let cursor = cursor.context("the server has no events")?;
+        if self.list_waiting().await?.is_empty() {
+            self.server.get(&format!("{events}&wait={IDLE_WAIT_S}&cursor={cursor}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the transfers and book transfers awaiting this auto-approver's vote.
+    async fn list_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         let mut waiting = BTreeSet::new();
         let mut path = "/approvals?state=pending&limit=500".to_owned();
         loop {

@@ -95,14 +95,15 @@ impl ServerClient {
     }
 }
 
-/// Returns the cursor of a list's next page, if it has one. The cursor becomes part of a URL, so
-/// one that could add parameters to it ends the list.
+/// Returns the cursor of a list's next page, if it has one.
 pub(crate) fn next_cursor(page: &Value) -> Option<&str> {
-    let has_more = page.get("has_more")?.as_bool()?;
-    let cursor = page.get("next_cursor")?.as_str()?;
-    let is_url_safe =
-        cursor.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    (has_more && is_url_safe).then_some(cursor)
+    page.get("has_more")?.as_bool()?.then(|| as_cursor(page.get("next_cursor")?))?
+}
+
+/// Returns a cursor, unless it could add parameters to the URL that it becomes part of.
+pub(crate) fn as_cursor(value: &Value) -> Option<&str> {
+    let is_url_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    value.as_str().filter(|cursor| cursor.bytes().all(is_url_safe))
 }
 
 /// Turns an unsuccessful response into a one-line error that starts with the server's message.

@@ -4,7 +4,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -47,6 +50,8 @@ struct LyingProxy {
     /// The `Idempotency-Key` of each `POST` so far. The auto-approver posts only signatures. A bulk
     /// approval is listed once per proposal.
     signed: Mutex<Vec<String>>,
+    /// Whether a long poll has begun.
+    has_long_poll: AtomicBool,
 }
 
 async fn pass_on(
@@ -63,6 +68,9 @@ async fn pass_on(
     let proposals = sent["proposals"].as_array().map_or(1, Vec::len);
     let bearer = format!("Bearer {CALLBACK_TOKEN}");
     let is_authorized = headers.get("authorization").is_some_and(|sent| *sent == bearer);
+    if path.contains("&wait=") {
+        proxy.has_long_poll.store(true, Ordering::SeqCst);
+    }
     let result = if path.starts_with("/orders/") && !is_authorized {
         (StatusCode::UNAUTHORIZED, String::new())
     } else if let Some(result) = own_response {
@@ -168,6 +176,7 @@ impl ProxiedServer {
             own_responses: Mutex::default(),
             read: Mutex::default(),
             signed: Mutex::default(),
+            has_long_poll: AtomicBool::default(),
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy_url = format!("http://{}", listener.local_addr().unwrap());
@@ -308,6 +317,21 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     for (number, (proposal, vote)) in expected.iter().enumerate() {
         assert_eq!(proxied.recorded_vote(proposal).await, *vote, "proposal {number}");
     }
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn an_idle_auto_approver_waits_for_an_event() {
+    let proxied = ProxiedServer::open().await;
+    let withdrawal = proxied.withdrawal("late", 1_000_000);
+    proxied.show("/orders/late", &withdrawal);
+    let work = async {
+        until(|| proxied.proxy.has_long_poll.load(Ordering::SeqCst)).await;
+        let proposal = proxied.request(&withdrawal).await;
+        until(|| proxied.signatures() == 1).await;
+        assert_eq!(proxied.recorded_vote(&proposal).await, "approve");
+    };
+    proxied.follow(work).await;
     proxied.server.stop().await;
 }
 

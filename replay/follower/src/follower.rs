@@ -9,7 +9,7 @@ use std::{
     path::Path,
     sync::{Arc, PoisonError, RwLock},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 use strongroom_domain::{Digest, Head, RecordedEntry, State, governance::ActiveGovernance};
 use strongroom_eventlog::{
@@ -23,6 +23,9 @@ use tokio::runtime::Runtime;
 const BATCH_SIZE: usize = 500;
 /// The long-poll timeout, in seconds.
 const MAX_WAIT_S: u64 = 20;
+/// The minimum time between two steps. Each costs two requests, the verification of a checkpoint and
+/// an fsync, however few entries it adds.
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait before retrying an unavailable server.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -301,6 +304,7 @@ impl<K: CopyStorage> Follower<K> {
         // The first request doesn't long-poll, so that the copy is promptly confirmed as complete.
         let mut wait_s = 0;
         loop {
+            let started = Instant::now();
             let result = match self.catch_up(server, &runtime, wait_s) {
                 Ok(()) => {
                     wait_s = MAX_WAIT_S;
@@ -320,6 +324,7 @@ impl<K: CopyStorage> Follower<K> {
             if let Err(finding) = result {
                 return finding;
             }
+            thread::sleep(STEP_INTERVAL.saturating_sub(started.elapsed()));
         }
     }
 

@@ -17,8 +17,8 @@ const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long to wait before a log that is unavailable is read again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How much each entry after the first adds to [`gathering_time`]. Steps grow only if entries arrive
-/// faster than this, so it must be longer than their interval at five withdrawals per second.
+/// How much each entry after the first adds to [`gathering_time`]. Batching starts only once
+/// entries arrive faster than this, which takes about four withdrawals per second.
 const GATHERING_PER_ENTRY: Duration = Duration::from_millis(25);
 const MAX_GATHERING: Duration = Duration::from_millis(100);
 

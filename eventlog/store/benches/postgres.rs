@@ -32,8 +32,10 @@ const BARE: &str = "CREATE TABLE bare (
   position bigint NOT NULL PRIMARY KEY, entry bytea NOT NULL, payload json NOT NULL)";
 const INSERT: &str = "INSERT INTO bare SELECT position, entry, payload::json
   FROM unnest($1::bigint[], $2::bytea[], $3::text[]) AS rows (position, entry, payload)";
-const ROWS: &str = "SELECT position, entry, payload::text
-  FROM strongroom_log.entries WHERE position > $1 ORDER BY position";
+const ROWS: &str = "SELECT * FROM (SELECT position, entry, payload::text FROM strongroom_log.tail
+  UNION ALL SELECT first + number - 1, entry, payload::text
+  FROM strongroom_log.segments, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)
+  WHERE last > $1) AS rows WHERE position > $1 ORDER BY position";
 
 /// Appends entries sequentially until the deadline, and returns each append's latency.
 async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {

@@ -89,7 +89,7 @@ pub(crate) fn check_last_rows(
     Err(corrupt(size, &reason))
 }
 
-/// Unverified rows of the `entries` table, in order of position.
+/// Unverified rows of entries, in order of position.
 pub(crate) struct RawPage {
     pub(crate) rows: Vec<RawRow>,
     /// Whether the page ended because it reached the byte limit.
@@ -162,7 +162,7 @@ impl Tail {
     }
 
     /// Checks that the head row matches the last verified entry, and that no entry follows it.
-    /// `last_stored` is the highest position in the `entries` table.
+    /// `last_stored` is the highest stored position.
     pub(crate) fn finish(self, last_stored: Option<i64>) -> Result<HashChain, ReadError> {
         let row = self.head_row;
         let chain = self.chain.unwrap_or_else(HashChain::start);

@@ -34,9 +34,9 @@ async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
 
     // The database's owner can drop its triggers. The change is detected, and can be exported as
     // evidence.
-    let update = "UPDATE strongroom_log.entries SET payload = '{}' WHERE position = 9";
+    let update = "UPDATE strongroom_log.tail SET payload = '{}' WHERE position = 9";
     cluster.try_sql("postgres", database, update).unwrap_err();
-    let table = "ALTER TABLE strongroom_log.entries DISABLE TRIGGER refuse_change";
+    let table = "ALTER TABLE strongroom_log.tail DISABLE TRIGGER refuse_change";
     cluster.sql(database, &format!("{table}; {update}"));
     for command in ["verify", "chain"] {
         let (code, output) = run(&[command, &url]);

@@ -14,15 +14,24 @@ use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 use crate::sql::{self, OutcomeRow, RawPage, Tail, integer, page_rows};
 use crate::tip::Tip;
 
-/// Selects up to `$1` rows from position `$3`, stopping after the row that takes the total above
-/// `$2` bytes. The last column is the running total. `pg_column_size` gives the sizes without
-/// reading large values.
-const SELECT_PAGE: &str = "SELECT position, entry, payload::text, through FROM (SELECT *,
-    sum(size) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS through
-  FROM (SELECT position, entry, payload,
-      pg_column_size(entry) + pg_column_size(payload) AS size
-    FROM strongroom_log.entries WHERE position >= $3 ORDER BY position LIMIT $1) AS rows) AS page
-  WHERE through - size <= $2 ORDER BY position";
+/// Selects up to `$1` rows from position `$3`, and whether they are sealed: the rest of the segment
+/// that has this position or, without one, rows of the tail. Those stop after the row that takes the
+/// total above `$2` bytes; `pg_column_size` gives the sizes without reading large values.
+///
+/// One statement sees one snapshot, so it can't miss rows that are being sealed.
+const SELECT_ROWS: &str = "WITH segment AS (
+    SELECT * FROM strongroom_log.segments WHERE last >= $3 ORDER BY last LIMIT 1)
+  SELECT position, coalesce(entry, '') AS entry, coalesce(payload::text, ''), true
+    FROM (SELECT first + number - 1 AS position, entry, payload
+      FROM segment, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)) AS rows
+    WHERE position >= $3
+  UNION ALL SELECT position, entry, payload::text, false FROM (SELECT *,
+      sum(size) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS through
+    FROM (SELECT position, entry, payload,
+        pg_column_size(entry) + pg_column_size(payload) AS size
+      FROM strongroom_log.tail WHERE position >= $3 ORDER BY position LIMIT $1) AS rows) AS page
+    WHERE through - size <= $2 AND NOT EXISTS (SELECT FROM segment)
+  ORDER BY position LIMIT $1";
 const SELECT_OUTCOME: &str = "SELECT request_sha256, outcome, position FROM strongroom_log.outcomes
   WHERE caller = $1 AND key = $2";
 
@@ -38,15 +47,28 @@ pub(crate) async fn rows_from(
     from: i64,
     limit: usize,
 ) -> Result<RawPage, ReadError> {
-    let page_bytes = i64::try_from(PAGE_BYTES).unwrap_or(i64::MAX);
-    let query = sqlx::query_as(SELECT_PAGE).bind(page_rows(limit)).bind(page_bytes).bind(from);
-    let selected: Vec<(i64, Vec<u8>, String, i64)> = query.fetch_all(db).await?;
-    let mut page = RawPage { rows: Vec::with_capacity(selected.len()), hit_byte_limit: false };
-    for (stored_position, entry, payload, bytes_so_far) in selected {
-        page.rows.push(RawRow { stored_position, entry, payload: payload.into_bytes() });
-        page.hit_byte_limit = bytes_so_far > page_bytes;
+    // The database's sizes include up to 8 bytes of headers per row. This allowance keeps it from
+    // ending the tail before the page is full, which would look like missing entries.
+    let tail_bytes = i64::try_from(PAGE_BYTES + 8 * PAGE_LIMIT).unwrap_or(i64::MAX);
+    let limit = limit.min(PAGE_LIMIT);
+    let mut rows: Vec<RawRow> = Vec::new();
+    let mut bytes = 0;
+    let mut may_have_more = true;
+    while may_have_more && rows.len() < limit && bytes <= PAGE_BYTES {
+        let next = rows.last().map_or(from, |last| last.stored_position.saturating_add(1));
+        let count = page_rows(limit - rows.len());
+        let query = sqlx::query_as(SELECT_ROWS).bind(count).bind(tail_bytes).bind(next);
+        let selected: Vec<(i64, Vec<u8>, String, bool)> = query.fetch_all(&mut *db).await?;
+        may_have_more = selected.last().is_some_and(|(.., is_sealed)| *is_sealed);
+        for (stored_position, entry, payload, _) in selected {
+            if bytes > PAGE_BYTES {
+                break;
+            }
+            bytes += entry.len() + payload.len();
+            rows.push(RawRow { stored_position, entry, payload: payload.into_bytes() });
+        }
     }
-    Ok(page)
+    Ok(RawPage { rows, hit_byte_limit: bytes > PAGE_BYTES })
 }
 
 /// Returns a page of verified records. Fails as corrupt if a page that isn't full ends before
@@ -115,7 +137,10 @@ pub(crate) async fn verified_tip(db: &mut PgConnection) -> Result<Tip, ReadError
     while let Some(from) = tail.next_page() {
         tail.add(&read_from(db, from, PAGE_LIMIT, head.position).await?)?;
     }
-    let last_stored = sqlx::query_scalar("SELECT max(position) FROM strongroom_log.entries");
+    let last_stored = sqlx::query_scalar(
+        "SELECT greatest((SELECT max(position) FROM strongroom_log.tail),
+           (SELECT max(last) FROM strongroom_log.segments))",
+    );
     let time = tail.finish(last_stored.fetch_one(&mut *db).await?)?.time();
     Ok(Tip::new(head, time, tree::reopen(db, tree_head).await?))
 }

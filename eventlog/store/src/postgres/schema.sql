@@ -1,6 +1,7 @@
 -- The tables of a log in PostgreSQL (15 or newer). The server creates them when it opens a database
 -- without them. Triggers refuse every change of a row, except that the head can move forward, in one
--- transaction with its entries, in the session that has the log's lock
+-- transaction with its entries, in the session that has the log's lock, and that older entries move
+-- unchanged from `tail` into `segments`
 -- (docs/internals/decisions/0011-postgresql.md).
 
 -- Roles belong to the whole cluster, so another database may have created them.
@@ -14,16 +15,39 @@ EXCEPTION WHEN duplicate_object OR unique_violation THEN NULL; END $$;
 CREATE SCHEMA strongroom_log;
 
 CREATE TABLE strongroom_log.format (format integer NOT NULL PRIMARY KEY);
-INSERT INTO strongroom_log.format VALUES (1);
+INSERT INTO strongroom_log.format VALUES (2);
 
--- `json` keeps the payload's bytes as they are.
-CREATE TABLE strongroom_log.entries (
+-- The newest entries, which aren't in a segment yet. `json` keeps the payload's bytes as they are.
+CREATE TABLE strongroom_log.tail (
   position bigint NOT NULL PRIMARY KEY CHECK (position >= 1),
   entry    bytea NOT NULL CHECK (octet_length(entry) BETWEEN 1 AND 1024),
-  payload  json NOT NULL);
+  payload  json NOT NULL)
+  -- Truncating the file takes an exclusive lock, which would cancel queries on replicas.
+  WITH (vacuum_truncate = false, toast.vacuum_truncate = false);
 -- Not compressed, so that the length of long values is known without reading them.
-ALTER TABLE strongroom_log.entries ALTER payload SET STORAGE EXTERNAL;
-ALTER TABLE strongroom_log.entries ALTER entry SET STORAGE EXTERNAL;
+ALTER TABLE strongroom_log.tail ALTER payload SET STORAGE EXTERNAL;
+ALTER TABLE strongroom_log.tail ALTER entry SET STORAGE EXTERNAL;
+
+-- Runs of consecutive entries, from position `first` to `last`. PostgreSQL compresses an array as a
+-- whole, which saves far more than compressing each entry, because neighbors repeat each other.
+CREATE TABLE strongroom_log.segments (
+  last     bigint NOT NULL PRIMARY KEY,
+  first    bigint NOT NULL,
+  entries  bytea[] NOT NULL,
+  payloads json[] NOT NULL,
+  CONSTRAINT no_entry_is_missing
+    CHECK (cardinality(entries) = last - first + 1 AND cardinality(payloads) = last - first + 1));
+-- Without LZ4, PostgreSQL uses its own algorithm, which is slower and saves less.
+DO $$ BEGIN
+  ALTER TABLE strongroom_log.segments ALTER entries SET COMPRESSION lz4, ALTER payloads SET COMPRESSION lz4;
+EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
+
+-- The whole log, for people and other tools. Any query of it decompresses all segments.
+CREATE VIEW strongroom_log.entries AS
+  SELECT first + number - 1 AS position, entry, payload
+    FROM strongroom_log.segments, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)
+  UNION ALL SELECT position, entry, payload FROM strongroom_log.tail
+    WHERE position > (SELECT coalesce(max(last), 0) FROM strongroom_log.segments);
 
 CREATE TABLE strongroom_log.leaf_tiles (
   number bigint NOT NULL PRIMARY KEY CHECK (number >= 0),
@@ -133,13 +157,13 @@ DECLARE
   last_row bigint;
 BEGIN
   SELECT count(*), coalesce(max(position), NEW.previous) INTO found_rows, last_row
-    FROM strongroom_log.entries WHERE position > NEW.previous;
+    FROM strongroom_log.tail WHERE position > NEW.previous;
   IF found_rows <> NEW.position - NEW.previous OR last_row <> NEW.position THEN
     RAISE EXCEPTION 'the head moved from % to %, but % entries came, the last at %',
       NEW.previous, NEW.position, found_rows, last_row USING ERRCODE = 'integrity_constraint_violation';
   END IF;
   IF found_rows > 0 AND NEW.leaf IS DISTINCT FROM (
-    SELECT sha256('\x00'::bytea || entry) FROM strongroom_log.entries
+    SELECT sha256('\x00'::bytea || entry) FROM strongroom_log.tail
     WHERE position = NEW.position) THEN
     RAISE EXCEPTION 'the head at % has a leaf that is not that of the entry there', NEW.position
       USING ERRCODE = 'integrity_constraint_violation';
@@ -147,7 +171,40 @@ BEGIN
   RETURN NULL;
 END $$;
 
-CREATE TRIGGER follow_the_head BEFORE INSERT ON strongroom_log.entries
+-- Fills a new segment with the entries of `tail` up to its `last`. It ignores any other inserted
+-- value, so a segment can only have what `tail` had. The entries of this transaction can't be sealed
+-- yet, because `head_is_filled` looks for them in `tail`.
+CREATE FUNCTION strongroom_log.seal() RETURNS trigger
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  NEW.first := (SELECT coalesce(max(last), 0) + 1 FROM strongroom_log.segments);
+  IF NEW.last NOT BETWEEN NEW.first AND (SELECT previous FROM strongroom_log.head WHERE id = 1) THEN
+    RAISE EXCEPTION 'a segment from % to % would not have only committed entries', NEW.first, NEW.last
+      USING ERRCODE = 'integrity_constraint_violation';
+  END IF;
+  SELECT array_agg(entry ORDER BY position), array_agg(payload ORDER BY position)
+    INTO NEW.entries, NEW.payloads
+    FROM strongroom_log.tail WHERE position BETWEEN NEW.first AND NEW.last;
+  RETURN NEW;
+END $$;
+
+CREATE FUNCTION strongroom_log.keep_unsealed() RETURNS trigger
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF (SELECT max(position) FROM deleted) > (SELECT coalesce(max(last), 0) FROM strongroom_log.segments) THEN
+    RAISE EXCEPTION 'strongroom_log.tail is append-only: only sealed entries can be deleted'
+      USING ERRCODE = 'insufficient_privilege';
+  END IF;
+  RETURN NULL;
+END $$;
+
+CREATE TRIGGER keep_unsealed AFTER DELETE ON strongroom_log.tail REFERENCING OLD TABLE AS deleted
+  FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.keep_unsealed();
+CREATE TRIGGER seal BEFORE INSERT ON strongroom_log.segments
+  FOR EACH ROW EXECUTE FUNCTION strongroom_log.seal();
+CREATE TRIGGER follow_the_head BEFORE INSERT ON strongroom_log.segments
+  FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.follow_the_head();
+CREATE TRIGGER follow_the_head BEFORE INSERT ON strongroom_log.tail
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.follow_the_head();
 CREATE TRIGGER follow_the_head BEFORE INSERT ON strongroom_log.leaf_tiles
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.follow_the_head();
@@ -161,7 +218,9 @@ CREATE CONSTRAINT TRIGGER head_is_filled AFTER UPDATE ON strongroom_log.head
   DEFERRABLE INITIALLY DEFERRED
   FOR EACH ROW EXECUTE FUNCTION strongroom_log.head_is_filled();
 
-CREATE TRIGGER refuse_change BEFORE UPDATE OR DELETE OR TRUNCATE ON strongroom_log.entries
+CREATE TRIGGER refuse_change BEFORE UPDATE OR TRUNCATE ON strongroom_log.tail
+  FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.refuse_change();
+CREATE TRIGGER refuse_change BEFORE UPDATE OR DELETE OR TRUNCATE ON strongroom_log.segments
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.refuse_change();
 CREATE TRIGGER refuse_change BEFORE UPDATE OR DELETE OR TRUNCATE ON strongroom_log.leaf_tiles
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.refuse_change();
@@ -175,8 +234,12 @@ CREATE TRIGGER refuse_change BEFORE INSERT OR DELETE OR TRUNCATE ON strongroom_l
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.refuse_change();
 
 -- These triggers also run if session_replication_role is "replica".
-ALTER TABLE strongroom_log.entries ENABLE ALWAYS TRIGGER follow_the_head;
-ALTER TABLE strongroom_log.entries ENABLE ALWAYS TRIGGER refuse_change;
+ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER follow_the_head;
+ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER refuse_change;
+ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER keep_unsealed;
+ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER seal;
+ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER follow_the_head;
+ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER refuse_change;
 ALTER TABLE strongroom_log.leaf_tiles ENABLE ALWAYS TRIGGER follow_the_head;
 ALTER TABLE strongroom_log.leaf_tiles ENABLE ALWAYS TRIGGER refuse_change;
 ALTER TABLE strongroom_log.subtrees ENABLE ALWAYS TRIGGER follow_the_head;
@@ -204,6 +267,12 @@ CREATE FUNCTION strongroom_log.append(
   callers text[], keys text[], requests bytea[], responses bytea[], positions bigint[]
 ) RETURNS boolean
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  -- Only the entries of complete leaf tiles are sealed, because proofs hash the others from `tail`.
+  sealable bigint := old_position - old_position % 256;
+  sealed bigint := (SELECT coalesce(max(last), 0) FROM strongroom_log.segments);
+  first_sealed bigint;
+  tile_end bigint;
 BEGIN
   UPDATE strongroom_log.head SET position = new_position, leaf = new_leaf, root = new_root
     WHERE fencing_token = of_fencing_token AND position = old_position AND leaf = old_leaf;
@@ -211,10 +280,20 @@ BEGIN
     RETURN false;
   END IF;
   IF new_position > old_position THEN
-    INSERT INTO strongroom_log.entries (position, entry, payload)
+    INSERT INTO strongroom_log.tail (position, entry, payload)
       SELECT old_position + row.number, row.entry, row.payload::json
       FROM unnest(payloads, new_entries) WITH ORDINALITY AS row (payload, entry, number);
   END IF;
+  -- Reading one entry decompresses its segment, so a segment ends with its tile, or after 512 KiB.
+  WHILE sealed < sealable LOOP
+    tile_end := sealed - sealed % 256 + 256;
+    INSERT INTO strongroom_log.segments (last)
+      SELECT coalesce(min(position) FILTER (WHERE bytes >= 524288), tile_end)
+      FROM (SELECT position, sum(pg_column_size(payload)) OVER (ORDER BY position) AS bytes
+        FROM strongroom_log.tail WHERE position > sealed AND position <= tile_end) AS sizes
+      RETURNING first, last INTO first_sealed, sealed;
+    DELETE FROM strongroom_log.tail WHERE position BETWEEN first_sealed AND sealed;
+  END LOOP;
   IF cardinality(tile_numbers) > 0 THEN
     INSERT INTO strongroom_log.leaf_tiles SELECT * FROM unnest(tile_numbers, tile_hashes);
   END IF;

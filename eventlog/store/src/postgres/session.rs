@@ -19,7 +19,7 @@ use crate::read::ReadError;
 /// PostgreSQL 15, in the format of `server_version_num`. Older versions are no longer maintained.
 const MIN_VERSION: i32 = 150_000;
 /// The version of the tables in `schema.sql`.
-const FORMAT: i32 = 1;
+const FORMAT: i32 = 2;
 const SCHEMA: &str = include_str!("schema.sql");
 
 /// The database terminates the sequencer's session after this much idle time, which releases the

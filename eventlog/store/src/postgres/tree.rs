@@ -45,9 +45,13 @@ async fn hashes(
             if let Some(leaves) = recent.leaves(first, width) {
                 return Ok(leaves);
             }
+            // `durable` can be outdated, so the entries may have been sealed meanwhile.
             let entries: Vec<(Vec<u8>,)> = sqlx::query_as(
-                "SELECT entry FROM strongroom_log.entries WHERE position >= $1 AND position < $2
-                 ORDER BY position",
+                "SELECT entry FROM (SELECT position, entry FROM strongroom_log.tail
+                   UNION ALL SELECT first + number - 1, coalesce(entry, '')
+                   FROM strongroom_log.segments, unnest(entries) WITH ORDINALITY AS sealed (entry, number)
+                   WHERE last >= $1 AND last < $1 + 256) AS rows
+                 WHERE position >= $1 AND position < $2 ORDER BY position",
             )
             .bind(integer(first.get()))
             .bind(range_end(first.get(), width))

@@ -36,8 +36,7 @@ async fn a_dump_under_load_restores_into_a_fresh_database() {
     shared().program("pg_restore", &[arguments.as_slice(), &[file]].concat());
     check_backup(&fresh, &before).await;
     // The append-only triggers were restored too.
-    let refused =
-        shared().try_sql("postgres", database(&fresh), "DELETE FROM strongroom_log.entries");
+    let refused = shared().try_sql("postgres", database(&fresh), "DELETE FROM strongroom_log.tail");
     assert!(refused.unwrap_err().contains("append-only"));
     writer.kill();
 }

@@ -25,6 +25,7 @@ mod refusals;
 mod repetitions;
 mod replicas;
 mod restarts;
+mod segments;
 mod takeover;
 mod writer;
 

@@ -88,8 +88,7 @@ async fn a_least_privilege_role_can_write_the_log() {
     drop(log);
     assert_refused(&cluster.url("auditor", "eventlog"), "permission denied").await;
     assert_refused(&cluster.url("stranger", "eventlog"), "permission denied").await;
-    let refused =
-        cluster.try_sql("server", "eventlog", "DROP TABLE strongroom_log.entries CASCADE");
+    let refused = cluster.try_sql("server", "eventlog", "DROP TABLE strongroom_log.tail CASCADE");
     assert!(refused.unwrap_err().contains("must be owner"));
 }
 
@@ -218,7 +217,7 @@ async fn a_foreign_schema_or_unknown_format_is_reported() {
       UPDATE strongroom_log.format SET format = 9";
     shared().sql(database(&url), newer);
     let error = open_error(&url, &StoreOptions::default()).await;
-    assert!(matches!(error, OpenError::Format { actual: 9, expected: 1 }), "{error:?}");
+    assert!(matches!(error, OpenError::Format { actual: 9, expected: 2 }), "{error:?}");
     let missing = open_error(&shared().url("postgres", "nothing"), &StoreOptions::default()).await;
     assert!(matches!(missing, OpenError::Refused(_)), "{missing:?}");
 }
@@ -226,8 +225,8 @@ async fn a_foreign_schema_or_unknown_format_is_reported() {
 #[tokio::test]
 async fn a_log_with_a_corrupt_tail_or_tree_is_not_opened() {
     for change in [
-        "entries; DELETE FROM strongroom_log.entries WHERE position = 300",
-        "entries; UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 299",
+        "tail; DELETE FROM strongroom_log.tail WHERE position = 300",
+        "tail; UPDATE strongroom_log.tail SET payload = '[1]' WHERE position = 299",
         "subtrees; UPDATE strongroom_log.subtrees SET hash = sha256('')",
         "head; UPDATE strongroom_log.head SET root = sha256('')",
         "subtrees; INSERT INTO strongroom_log.subtrees VALUES (1, 1, sha256(''))",

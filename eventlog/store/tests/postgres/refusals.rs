@@ -41,7 +41,8 @@ fn assert_refused(login: &str, database: &str, sql: &str, reason: &str) {
 async fn stored_rows_cannot_be_updated_deleted_or_truncated() {
     let database = closed_log().await;
     for (table, column) in [
-        ("entries", "payload"),
+        ("tail", "payload"),
+        ("segments", "payloads"),
         ("outcomes", "outcome"),
         ("leaf_tiles", "hashes"),
         ("subtrees", "hash"),
@@ -66,12 +67,13 @@ async fn stored_rows_cannot_be_updated_deleted_or_truncated() {
 #[tokio::test]
 async fn inserts_require_advancing_the_head() {
     let database = closed_log().await;
-    let entry = "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')";
+    let entry = "INSERT INTO strongroom_log.tail VALUES (2, 'e', '{}')";
     let outcome = "INSERT INTO strongroom_log.outcomes VALUES ('c', 'k', sha256(''), '', 1)";
     let tile =
         "INSERT INTO strongroom_log.leaf_tiles VALUES (0, decode(repeat('00', 8192), 'hex'))";
     let subtree = "INSERT INTO strongroom_log.subtrees VALUES (1, 0, sha256(''))";
-    for sql in [entry, outcome, tile, subtree] {
+    let segment = "INSERT INTO strongroom_log.segments (last) VALUES (1)";
+    for sql in [entry, outcome, tile, subtree, segment] {
         assert_refused("postgres", &database, sql, "only with a move of the head");
         let locked = format!("BEGIN; {LOCK} {sql}; COMMIT");
         assert_refused("postgres", &database, &locked, "only with a move of the head");
@@ -118,7 +120,7 @@ async fn advancing_the_head_requires_exactly_the_matching_entries() {
     let database = closed_log().await;
     let entry = |position: u32| {
         format!(
-            "INSERT INTO strongroom_log.entries VALUES
+            "INSERT INTO strongroom_log.tail VALUES
              ({position}, 'e', '{{}}');"
         )
     };
@@ -153,12 +155,12 @@ async fn the_sequencer_role_writes_only_through_its_functions() {
     let database = closed_log().await;
     let sequencer = "SET ROLE strongroom_sequencer;";
     for sql in [
-        "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')",
+        "INSERT INTO strongroom_log.tail VALUES (2, 'e', '{}')",
         "UPDATE strongroom_log.head SET fencing_token = fencing_token + 1",
-        "UPDATE strongroom_log.entries SET payload = '{}'",
-        "DELETE FROM strongroom_log.entries",
-        "TRUNCATE strongroom_log.entries",
-        "ALTER TABLE strongroom_log.entries DISABLE TRIGGER ALL",
+        "UPDATE strongroom_log.tail SET payload = '{}'",
+        "DELETE FROM strongroom_log.tail",
+        "TRUNCATE strongroom_log.tail",
+        "ALTER TABLE strongroom_log.tail DISABLE TRIGGER ALL",
     ] {
         let sql = format!("{LOCK} {sequencer} {sql}");
         let response = shared().try_sql("postgres", &database, &sql).unwrap_err();
@@ -215,9 +217,9 @@ async fn the_reader_role_is_read_only_and_other_roles_have_no_access() {
 #[tokio::test]
 async fn tampering_with_triggers_disabled_is_detected() {
     for (change, expected) in [
-        ("UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 2", "payload"),
-        ("DELETE FROM strongroom_log.entries WHERE position = 2", "2"),
-        ("DELETE FROM strongroom_log.entries WHERE position = 3", "its head is at 3"),
+        ("UPDATE strongroom_log.tail SET payload = '[1]' WHERE position = 2", "payload"),
+        ("DELETE FROM strongroom_log.tail WHERE position = 2", "2"),
+        ("DELETE FROM strongroom_log.tail WHERE position = 3", "its head is at 3"),
     ] {
         let url = shared().database();
         let log = open(&url).await;
@@ -240,7 +242,7 @@ async fn refused_attempts_do_not_stop_the_log() {
     let url = shared().database();
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    assert_refused("postgres", database(&url), "DELETE FROM strongroom_log.entries", "append-only");
+    assert_refused("postgres", database(&url), "DELETE FROM strongroom_log.tail", "append-only");
     assert_refused("postgres", database(&url), APPEND, "does not hold the lock");
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify_all(&log).await.unwrap(), log.head());

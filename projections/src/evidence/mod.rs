@@ -333,3 +333,40 @@ fn format_ranges(positions: BTreeSet<u64>) -> String {
     };
     ranges.iter().map(text).collect::<Vec<_>>().join(",")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// SQLite has no statistics here, so it can pick the index of a column with few distinct values.
+    /// In a subquery that runs for each row, that takes quadratic time.
+    #[test]
+    fn no_control_rereads_a_table_for_each_row() {
+        const FEW_VALUES: [&str; 5] = ["vote", "verdict", "checked", "kind", "state"];
+        let db = schema::temporary().unwrap();
+        let rereads = |step: &str| {
+            FEW_VALUES.iter().any(|column| step.ends_with(&format!("({column}=?)")))
+                || (step.starts_with("SCAN ")
+                    && !step.contains("VIRTUAL TABLE")
+                    && step != "SCAN certificates")
+        };
+        for control in read_controls(None).0 {
+            for sql in [&control.population, &control.exceptions] {
+                let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
+                let mut steps = plan.raw_query();
+                let mut correlated = BTreeSet::<i64>::new();
+                while let Some(row) = steps.next().unwrap() {
+                    let (id, parent, _, step): (i64, i64, i64, String) = row.try_into().unwrap();
+                    if step.starts_with("CORRELATED") {
+                        correlated.insert(id);
+                    }
+                    assert!(
+                        !(correlated.contains(&parent) && rereads(&step)),
+                        "{}: {step}",
+                        control.id
+                    );
+                }
+            }
+        }
+    }
+}

@@ -49,7 +49,7 @@ pub static SECURITY_EVENTS: Projection = Projection {
         Column::id("proposal", "The proposal that a quorum approved.").optional(),
         Column::ids("approvers", "The users who approved that proposal.").computed(
             "SELECT json_group_array(approver ORDER BY row) FROM votes
-             WHERE votes.proposal = security_events.proposal AND vote = 'approve'",
+             WHERE votes.proposal = security_events.proposal AND +vote = 'approve'",
         ),
         Column::reason("reason", "Why the server or a signer acted.").optional(),
         Column::text("note", "The host was stolen.", "The reason that a user gave.").optional(),

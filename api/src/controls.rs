@@ -25,8 +25,8 @@ use tokio::time::Instant;
 /// The minimum time between two evaluations.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// After an evaluation, the job pauses for this multiple of its duration, so that it is busy at
-/// most 1% of the time.
-const REST_FACTOR: u32 = 100;
+/// most 0.5% of the time.
+const REST_FACTOR: u32 = 200;
 /// How long to wait for the projections to catch up with the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -100,11 +100,11 @@ impl Job for Controls {
 
     /// Evaluates the controls. The job runs on a timer, and isn't woken by log entries.
     async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
-        let began = Instant::now();
         let now = self.0.bus.now();
         let head = self.0.bus.log().head().position.get();
-        let caught_up = self.0.projections.wait_for(head, began + CATCH_UP_TIMEOUT).await;
+        let caught_up = self.0.projections.wait_for(head, Instant::now() + CATCH_UP_TIMEOUT).await;
         caught_up.map_err(StepError::unavailable)?;
+        let began = Instant::now();
         let controls = self.0.controls.clone();
         let from = DateRange::quarter_to_date(Date::from_timestamp(now)).first.start();
         let checked = self.0.projections.read(move |view| view.evidence(from, now, controls)).await;

@@ -55,6 +55,23 @@ impl FromStr for Bytes {
 
 as_text!(Bytes);
 
+/// Serializes [`Bytes`] as padded base64 (RFC 4648, section 4), for large values. Like hex, it has
+/// one accepted encoding for each value.
+pub(crate) mod as_base64 {
+    use super::Bytes;
+    use base64::{Engine as _, engine::general_purpose::STANDARD};
+    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
+
+    pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_str(&STANDARD.encode(&bytes.0))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Bytes, D::Error> {
+        let bytes = STANDARD.decode(String::deserialize(input)?);
+        bytes.map(Bytes).map_err(|_| D::Error::custom("expected padded base64"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::Bytes;

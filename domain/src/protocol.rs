@@ -175,7 +175,9 @@ pub struct PrivateMessage {
     pub sender: SignerId,
     /// The only signer that can decrypt it.
     pub receiver: SignerId,
-    /// The encrypted protocol message.
+    /// The encrypted protocol message, in base64. Hex would be too slow for the hundreds of
+    /// kilobytes that a threshold ECDSA signature exchanges.
+    #[serde(with = "crate::bytes::as_base64")]
     pub ciphertext: Bytes,
 }
 

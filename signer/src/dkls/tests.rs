@@ -420,13 +420,13 @@ fn real_messages_decode() {
     assert!(DklsPublic::from_bytes(&[samples.public.as_slice(), &[0]].concat()).is_err());
 }
 
-/// The server plans transfers with at most `MAX_ECDSA_HASHES` inputs, and messages travel
-/// hex-encoded.
+/// The server plans transfers with at most `MAX_ECDSA_HASHES` inputs, and messages travel in
+/// base64.
 #[test]
 fn the_messages_of_the_largest_payment_fit_into_a_frame() {
     let longest = samples().signing.iter().map(Vec::len).max().unwrap();
-    let in_hex = 2 * longest * MAX_ECDSA_HASHES;
-    assert!(in_hex + 500_000 < MAX_BODY, "{longest} bytes about each");
+    let encoded = longest.div_ceil(3) * 4 * MAX_ECDSA_HASHES;
+    assert!(encoded + 500_000 < MAX_BODY, "{longest} bytes about each");
 }
 
 proptest! {

@@ -127,16 +127,20 @@ impl Event {
     pub(crate) fn new(event: &ObjectEvent, tokens: &Tokens) -> Self {
         let ObjectEvent { event: row, object, after, before, .. } = event;
         let renderer = ReasonRenderer::default().with_tokens(tokens);
-        let render = |row: &Row| {
-            let mut row = row.clone();
+        let with_messages = |mut row: Row| {
             row.render_reasons(object.projection.columns, &|reason| {
                 views::json(&views::Reason::new(&renderer, reason))
             });
-            object.render(&row, tokens)
+            row
         };
-        let data = render(after);
+        let mut readable = with_messages(after.clone());
+        let data = object.render(&readable, tokens);
         let previous_attributes = before.as_ref().map(|before| {
-            let mut previous = render(before);
+            // Most reasons, such as the policy's verdicts, are unchanged and already rendered.
+            let changed = before.0.iter().filter(|(name, value)| after.get(name) != *value);
+            let changed = changed.map(|(name, value)| (name.clone(), value.clone()));
+            readable.0.extend(with_messages(Row(changed.collect())).0);
+            let mut previous = object.render(&readable, tokens);
             previous.retain(|name, value| data.get(name) != Some(value));
             previous
         });

@@ -28,7 +28,7 @@ pub use render::ReasonRenderer;
 
 use crate::{TextError, reasons};
 use serde::{Deserialize, Serialize};
-use std::{borrow::Cow, collections::BTreeMap, fmt};
+use std::{borrow::Cow, collections::BTreeMap, fmt, sync::LazyLock};
 
 /// The largest JSON encoding of a reason that a command may carry, in bytes.
 const MAX_BYTES: usize = 2048;
@@ -207,7 +207,9 @@ impl Reason {
 
     /// Returns the wording, unless this build doesn't know the code or a parameter is missing.
     fn template(&self) -> Option<&'static ReasonTemplate> {
-        let known = || reasons::templates().find(|template| template.code == self.code());
+        static BY_CODE: LazyLock<BTreeMap<&str, &ReasonTemplate>> =
+            LazyLock::new(|| reasons::templates().map(|known| (known.code, known)).collect());
+        let known = || BY_CODE.get(self.code()).copied();
         let template = self.0.template.or_else(known)?;
         template.params.iter().all(|name| self.param(name).is_some()).then_some(template)
     }

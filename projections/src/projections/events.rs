@@ -165,15 +165,17 @@ impl View<'_> {
         let mut after = current.ok_or_else(corrupt)?;
         // The next events either reach the current row or include a snapshot, which overwrites it.
         // A book transfer and its approval have the same ID.
-        let condition = " INDEXED BY events_by_object_id
-            WHERE object_id = ? AND row > ? AND type = ? ORDER BY row LIMIT ?";
+        // SQLite would compile the statement again each time that a `LIMIT ?` is bound.
+        let condition = format!(
+            " INDEXED BY events_by_object_id
+            WHERE object_id = ? AND row > ? AND type = ? ORDER BY row LIMIT {SNAPSHOT_INTERVAL}"
+        );
         let values = vec![
             Cell::Text(id.to_owned()),
             Cell::Integer(stored_number(number)),
             Cell::Text(event.text("type").to_owned()),
-            Cell::Integer(stored_number(SNAPSHOT_INTERVAL)),
         ];
-        for (_, later) in self.select(&EVENTS, condition, values)?.into_iter().rev() {
+        for (_, later) in self.select(&EVENTS, &condition, values)?.into_iter().rev() {
             undo(object, &mut after, &later);
         }
         after.set("updated_at", event.get("time").clone());

@@ -20,7 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How much each entry after the first adds to [`gathering_time`]. Batching starts only once
 /// entries arrive faster than this, which takes about four withdrawals per second.
 const GATHERING_PER_ENTRY: Duration = Duration::from_millis(25);
-const MAX_GATHERING: Duration = Duration::from_millis(100);
+const MAX_GATHERING: Duration = Duration::from_millis(250);
 
 /// Returns the interval between the starts of two steps that cost the same for one entry as for
 /// many, such as checkpoint rounds. It grows with the number of entries in a step, so nothing waits

@@ -2,7 +2,7 @@
 //! different log gets none.
 //!
 //! Each message costs one signature and one verification, however many entries it has. While the
-//! log is busy, entries are therefore batched for up to 100 ms, unless a request or a checkpoint
+//! log is busy, entries are therefore batched for up to 250 ms, unless a request or a checkpoint
 //! needs them.
 
 use super::{

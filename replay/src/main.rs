@@ -10,6 +10,9 @@ use output::CommandOutput;
 use pins::PinnedLog;
 use std::process::ExitCode;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Verify a Strongroom log without trusting its server.
 ///
 /// SOURCE is the server's SQLite file, an export (a file, or a directory with a manifest), `-` for

@@ -6,6 +6,9 @@ use clap::Parser;
 use strongroom_observer::{ObserverConfig, observe};
 use strongroom_terminal::run_main;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Attest what your own chain nodes confirm.
 ///
 /// It compares the log with them until SIGTERM or SIGINT.

@@ -181,7 +181,7 @@ impl State {
     /// Like [`Self::evolve`], but calls `after_each` after each event. Inspecting the state only
     /// after the whole entry could be too late, because a later event may close the item that an
     /// earlier one refers to.
-    pub(crate) fn evolve_each(
+    pub fn evolve_each(
         &mut self,
         recorded: &RecordedEntry,
         mut after_each: impl FnMut(&Self, RecordedEvent<'_>),

@@ -4,6 +4,7 @@
 use crate::{
     finding::LogFinding,
     prepared::{Depth, Prepared, Raw},
+    replica::StateReplica,
     source::{LogSource, PAGE_ENTRIES},
 };
 use std::collections::VecDeque;
@@ -14,7 +15,7 @@ use strongroom_terminal::ProgressMeter;
 
 /// A batch ends after this many bytes or [`PAGE_ENTRIES`] entries, which is enough to make the cost
 /// of the handoff negligible.
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_BYTES: usize = 1 << 18;
 /// The number of finished batches that each worker may queue. More would only use more memory.
 const MAX_QUEUED_BATCHES: usize = 2;
 
@@ -34,7 +35,8 @@ pub(crate) enum Feed<'a> {
 }
 
 /// Round-robin workers. Each reads a batch, hands the source to the next worker, and prepares the
-/// batch while the bytes are still in its CPU cache. The fixed rotation keeps batches in order.
+/// batch while the bytes are still in its CPU cache. The fixed rotation keeps batches in order. The
+/// [`StateReplica`], if any, follows the source around.
 pub(crate) struct Threads {
     /// The workers, rotated so that the first is the one that produced `batch`.
     workers: VecDeque<Worker>,
@@ -57,12 +59,11 @@ impl Feed<'_> {
     pub(crate) fn threads(source: LogSource, depth: Depth) -> Self {
         let progress = source.progress.clone();
         let count = std::thread::available_parallelism().map_or(2, usize::from);
-        let (mut senders, turns): (Vec<_>, Vec<_>) = (0..count).map(|_| channel()).unzip();
-        // The first worker starts, and each hands the source to the next.
-        drop(senders.first().map(|first| first.send(source)));
-        senders.rotate_left(1);
-        let start = |(turns, next_worker)| Worker::start(turns, next_worker, depth);
-        let mut workers: VecDeque<_> = turns.into_iter().zip(senders).map(start).collect();
+        // On one core, a replica would only add work.
+        let replica = (depth == Depth::Rules && count > 1).then(StateReplica::default);
+        let rings = Turns::ring(count, source).zip(Turns::ring(count, replica));
+        let start = |(sources, replicas)| Worker::start(sources, replicas, depth);
+        let mut workers: VecDeque<_> = rings.map(start).collect();
         // The initial empty batch is attributed to the last worker.
         workers.rotate_right(1);
         let batch = Batch { entries: VecDeque::new(), end: None };
@@ -87,7 +88,7 @@ impl Feed<'_> {
     pub(crate) fn next(&mut self) -> Result<Option<Prepared>, LogFinding> {
         match self {
             Self::Direct(source) => {
-                Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Rules)))
+                Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Decoded)))
             }
             Self::Threads(threads) => threads.next(),
         }
@@ -142,28 +143,55 @@ impl Threads {
     }
 }
 
+/// One worker's place in a ring that passes a value around. When a worker exits, it closes the next
+/// worker's channel, so that one exits too.
+struct Turns<T> {
+    from_previous: Receiver<T>,
+    to_next: Sender<T>,
+}
+
+impl<T> Turns<T> {
+    /// Connects `count` workers, of which the first starts with `value`.
+    fn ring(count: usize, value: T) -> impl Iterator<Item = Self> {
+        let (mut senders, receivers): (Vec<_>, Vec<_>) = (0..count).map(|_| channel()).unzip();
+        drop(senders.first().map(|first| first.send(value)));
+        senders.rotate_left(1);
+        let place = |(from_previous, to_next)| Self { from_previous, to_next };
+        receivers.into_iter().zip(senders).map(place)
+    }
+}
+
 impl Worker {
-    /// Spawns a thread that reads a batch whenever it receives the source from `turns`. When a
-    /// worker exits, it closes the next worker's channel, so that one exits too.
-    fn start(turns: Receiver<LogSource>, next_worker: Sender<LogSource>, depth: Depth) -> Self {
+    /// Spawns a thread that reads a batch whenever it receives the source.
+    fn start(
+        sources: Turns<LogSource>,
+        replicas: Turns<Option<StateReplica>>,
+        depth: Depth,
+    ) -> Self {
         let (out, batches) = sync_channel(MAX_QUEUED_BATCHES);
         let (checked_pairs, to_free) = channel();
         let thread = std::thread::spawn(move || {
             let send = |raw: Vec<Raw>, end| {
-                let entries = raw.into_iter().map(|raw| Prepared::from_raw(raw, depth)).collect();
+                let prepare = |raw| Prepared::from_raw(raw, depth);
+                let mut entries: VecDeque<_> = raw.into_iter().map(prepare).collect();
+                let replica = replicas.from_previous.recv().ok().flatten();
+                // Passed on before the batch is sent, which can block.
+                drop(
+                    replicas.to_next.send(replica.and_then(|replica| replica.check(&mut entries))),
+                );
                 out.send(Batch { entries, end }).is_ok()
             };
             loop {
-                let mut source = turns.recv().ok()?;
+                let mut source = sources.from_previous.recv().ok()?;
                 to_free.try_iter().for_each(drop);
                 let (raw, end) = read_batch(&mut source);
                 if end.is_some() {
                     send(raw, end);
                     return Some(source);
                 }
-                next_worker.send(source).ok()?;
+                sources.to_next.send(source).ok()?;
                 if !send(raw, None) {
-                    return turns.recv().ok();
+                    return sources.from_previous.recv().ok();
                 }
             }
         });

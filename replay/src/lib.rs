@@ -43,6 +43,7 @@ mod finding;
 mod name;
 mod nonces;
 mod prepared;
+mod replica;
 mod reserves;
 mod source;
 mod stored_event;

@@ -22,6 +22,9 @@ pub(crate) enum Depth {
     /// Only what is needed to verify the hash chain.
     Chain,
     /// Also the command and its events.
+    Decoded,
+    /// Also the rules of some entries, on a [`StateReplica`](crate::replica::StateReplica). The
+    /// source must start with the first entry.
     Rules,
 }
 
@@ -35,6 +38,8 @@ pub(crate) struct Prepared {
     pub(crate) recorded: Option<Result<Box<RecordedEntry>, UnreadableEntry>>,
     /// The entry's effect on the log's origin.
     pub(crate) name_change: Option<NameChange>,
+    /// Whether the entry is already known to follow the rules, provided that all earlier ones do.
+    pub(crate) follows_rules: bool,
 }
 
 /// The parts of an entry that are needed to extend the hash chain.
@@ -51,17 +56,21 @@ impl Prepared {
         let bytes = &raw.pair.entry;
         let entry = match EntryRef::parse(bytes) {
             Ok(entry) => entry,
-            Err(error) => return Self { raw, link: Err(error), recorded: None, name_change: None },
+            Err(error) => {
+                let link = Err(error);
+                return Self { raw, link, recorded: None, name_change: None, follows_rules: false };
+            }
         };
         let leaf = leaf_hash(bytes);
         let read = || RecordedEntry::read(&entry, leaf, &raw.pair.payload).map(Box::new);
-        let recorded = (depth == Depth::Rules).then(read);
+        let recorded = (depth != Depth::Chain).then(read);
         let EntryRef { position, time, payload_root, prev, actor: _ } = entry;
         let entry = EntryRef { position, time, actor: "", payload_root, prev };
         let payload = Payload::parse(&raw.pair.payload);
         let name_change = payload.as_ref().ok().and_then(name_change);
         let payload_root = payload.map(|payload| payload.root());
-        Self { link: Ok(Link { entry, leaf, payload_root }), raw, recorded, name_change }
+        let link = Ok(Link { entry, leaf, payload_root });
+        Self { raw, link, recorded, name_change, follows_rules: false }
     }
 
     /// Adds the entry to the chain, and returns its leaf.

@@ -1,4 +1,4 @@
-//! Checks that go beyond an entry's validity (`chains::accept`). Signers keep following a log that
+//! Checks that go beyond an entry's validity (`audit::verify_entry`). Signers keep following a log that
 //! contains an invalid proof, backup or unsigned transaction, and only refuse to act on it. An
 //! auditor still needs to know about it.
 

@@ -16,7 +16,9 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, RecordedEntry, State, Tokens, audit::VerifiedState, governance::ActiveGovernance,
+    Asset, Event, RecordedEntry, State, Tokens,
+    audit::{Violation, verify_entry},
+    governance::ActiveGovernance,
     signer::SignerEvent,
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
@@ -46,7 +48,7 @@ pub struct Verdict {
 #[derive(Clone, Debug)]
 pub struct Verifier {
     chain: ChainVerifier,
-    verified: VerifiedState,
+    state: State,
     books: Books,
     nonces: Nonces,
     enclave_proofs: usize,
@@ -57,7 +59,7 @@ impl Verifier {
     pub fn new(expected: Expected) -> Self {
         Self {
             chain: ChainVerifier::new(expected),
-            verified: VerifiedState::default(),
+            state: State::default(),
             books: Books::default(),
             nonces: Nonces::default(),
             enclave_proofs: 0,
@@ -76,7 +78,7 @@ impl Verifier {
 
     /// Returns the state after the entries so far.
     pub const fn state(&self) -> &State {
-        self.verified.state()
+        &self.state
     }
 
     /// Returns the governance configuration in force. Fails before the genesis entry.
@@ -89,41 +91,46 @@ impl Verifier {
         &self.books
     }
 
-    /// Verifies and applies the next entry. Must not be called again after an error.
-    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), LogFinding> {
+    /// Verifies and applies the next entry, and returns it decoded. Must not be called again after
+    /// an error.
+    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<RecordedEntry, LogFinding> {
         let pair = RawEntry { entry: entry.to_vec(), payload: payload.to_vec() };
-        let prepared = Prepared::from_raw(Raw { stored_position: None, pair }, Depth::Rules);
+        let prepared = Prepared::from_raw(Raw { stored_position: None, pair }, Depth::Decoded);
         self.check(&prepared).map_err(|stop| match stop {
             Stop::Chain(error) => error.into(),
             Stop::Found(finding) => finding,
-        })
+        })?;
+        Ok(*prepared.recorded.ok_or_else(not_decoded)??)
     }
 
     fn check_rules(&mut self, prepared: &Prepared) -> Result<(), LogFinding> {
         let recorded = match &prepared.recorded {
             Some(Ok(recorded)) => recorded,
             Some(Err(error)) => return Err(error.clone().into()),
-            None => {
-                return Err(LogFinding::from_fault(Fault::Unreadable, "the entry was not decoded"));
-            }
+            None => return Err(not_decoded()),
         };
+        if !prepared.follows_rules {
+            verify_entry(&self.state, recorded, strongroom_chains::check_content)
+                .map_err(|violation| LogFinding::from_violation(&violation, &self.state))?;
+        }
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();
-        let extended =
-            strongroom_chains::accept(&mut self.verified, recorded, |state, recorded_event| {
-                if checked.is_ok() {
-                    let booked = self.books.book_and_check(state, recorded_event);
-                    checked = booked.and_then(|()| transactions::check(state, recorded_event));
-                    event_signatures.extend(transactions::signatures(state, recorded_event));
-                }
-            });
-        // The callback doesn't run for an entry that violates a rule, so an error here is the first
-        // fault.
+        let evolved = self.state.evolve_each(recorded, |state, recorded_event| {
+            if checked.is_ok() {
+                let booked = self.books.book_and_check(state, recorded_event);
+                checked = booked.and_then(|()| transactions::check(state, recorded_event));
+                event_signatures.extend(transactions::signatures(state, recorded_event));
+            }
+        });
+        // The callback doesn't run for an impossible event, so an error here is the first fault.
         checked?;
-        extended.map_err(|violation| LogFinding::from_violation(&violation, self.state()))?;
-        self.books.check_clearing(self.verified.state(), recorded.head.position.get())?;
+        let position = recorded.head.position;
+        evolved.map_err(|error| {
+            LogFinding::from_violation(&Violation::Corrupt { position, error }, &self.state)
+        })?;
+        self.books.check_clearing(&self.state, position.get())?;
         for EventSignatures { key, network, signatures } in event_signatures {
-            self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
+            self.nonces.add(key, network, &signatures, position.get())?;
         }
         self.enclave_proofs += count_enclave_proofs(recorded);
         Ok(())
@@ -145,6 +152,10 @@ impl Verifier {
         let digest = self.state().digest();
         digest.map_err(|error| LogFinding::unreadable(format!("the state has no digest: {error}")))
     }
+}
+
+fn not_decoded() -> LogFinding {
+    LogFinding::from_fault(Fault::Unreadable, "the entry was not decoded")
 }
 
 fn count_enclave_proofs(recorded: &RecordedEntry) -> usize {
@@ -199,7 +210,8 @@ pub fn verify(source: &mut LogSource, verifier: &mut Verifier) -> Result<Verdict
     verifier.finish()
 }
 
-/// Verifies a whole log. Worker threads read, hash and decode the entries.
+/// Verifies a whole log. Worker threads read, hash and decode the entries, and check the rules of
+/// half of them.
 pub fn verify_all(source: LogSource, expected: Expected) -> Result<Verdict, LogFinding> {
     let mut verifier = Verifier::new(expected);
     check_rest(&mut Feed::threads(source, Depth::Rules), &mut verifier)?;
@@ -225,7 +237,7 @@ pub fn walk(
     mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), LogFinding>,
 ) -> Result<Verifier, LogFinding> {
     let mut verifier = Verifier::new(expected);
-    let mut feed = Feed::threads(source, Depth::Rules);
+    let mut feed = Feed::threads(source, Depth::Decoded);
     while let Some(prepared) = take_next(&mut feed, &verifier)? {
         if matches!(&prepared.recorded, Some(Ok(recorded)) if until(recorded)) {
             let mut chain = verifier.chain.clone();

@@ -181,18 +181,15 @@ impl<K: CopyStorage> Follower<K> {
         let malformed =
             |error: &dyn ToString| LogFinding::from_fault(Fault::Malformed, error.to_string());
         let head = self.head();
-        let leaf = leaf_hash(&entry);
         let parsed = EntryRef::parse(&entry).map_err(|error| malformed(&error))?;
         // The verifier would report this entry as altered, but it belongs to a fork.
         if Some(parsed.position) == head.position.next() && parsed.prev != head.leaf {
             return Err(forked(head.position.get(), head.leaf, parsed.prev));
         }
-        let tree = {
+        let (recorded, tree) = {
             let mut verifier = self.log.0.write().unwrap_or_else(PoisonError::into_inner);
-            verifier.extend(&entry, &payload)?;
-            verifier.tree()
+            (verifier.extend(&entry, &payload)?, verifier.tree())
         };
-        let recorded = RecordedEntry::read(&parsed, leaf, &payload)?;
         let actor = parsed.actor.to_owned();
         // Both are JSON, so they are UTF-8.
         let text = |bytes| String::from_utf8(bytes).map_err(|error| malformed(&error));

@@ -71,6 +71,25 @@ async fn an_approval_needs_its_approvers_signature() {
     assert_refused(&dir, &other, Fault::BadSignature);
 }
 
+/// Two threads share the checks, by the parity of the position.
+#[tokio::test]
+async fn a_forged_vote_is_found_at_even_and_odd_positions() {
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let is_vote =
+        |index: &usize| matches!(decode_entry(&pairs[*index]).command, Command::CastVote { .. });
+    for parity in [0, 1] {
+        let index = (parity..pairs.len()).step_by(2).find(is_vote).unwrap();
+        let mut recorded = decode_entry(&pairs[index]);
+        let Command::CastVote { evidence, .. } = &mut recorded.command else { panic!() };
+        let VoteEvidence::Signature { signature } = evidence else { panic!() };
+        signature.0[5] ^= 1;
+        let mut pairs = pairs.clone();
+        pairs[index].payload = RecordedEntry::payload(&recorded.command, &recorded.events).unwrap();
+        assert_refused(&dir, &(index + 1, rechained(&pairs)), Fault::BadSignature);
+    }
+}
+
 #[tokio::test]
 async fn an_amount_cannot_change_after_it_was_asked() {
     let dir = LogDir::sample().await;

@@ -40,7 +40,7 @@ enum Request {
     Pay { asset: Asset, address: String, amount: Amount },
     /// Returns addresses that don't belong to the deployment.
     Destinations { network: Network, count: usize },
-    /// Returns the log's size in PostgreSQL, in bytes, with all its tables and indexes.
+    /// Returns the size of each of the log's tables in PostgreSQL, in bytes, with its indexes.
     LogBytes {},
     /// Makes 2-of-3 signatures with the threshold ECDSA library alone, on each of several threads.
     SignBare { threads: usize, each: u8 },
@@ -68,6 +68,7 @@ fn describe(production: &ProductionDeployment) -> Value {
         "token": production.mirror.token(),
         "bitcoin": house(&production.bitcoin),
         "ethereum": house(&production.ethereum),
+        "hsm": house(&production.hsm),
         "log": production.log,
         "genesis": production.deployment.desk.institution.genesis,
         "postgres_data": production.database.data(),
@@ -95,9 +96,9 @@ fn respond(
         }
         Request::LogBytes {} => {
             let name = production.log.rsplit('/').next().expect("a database");
-            let sql = "SELECT sum(pg_total_relation_size(oid)) FROM pg_class \
+            let sql = "SELECT json_object_agg(relname, pg_total_relation_size(oid)) FROM pg_class \
                 WHERE relkind = 'r' AND relnamespace = 'strongroom_log'::regnamespace";
-            production.database.sql(name, sql).parse().expect("a number")
+            production.database.sql(name, sql).parse().expect("an object")
         }
         Request::SignBare { threads, each } => {
             let sign = |round| drop(bare::sign(parties, 2, round, [7; 32]).expect("a signature"));

@@ -40,6 +40,8 @@ pub struct ProductionDeployment {
     pub bitcoin: Custody,
     /// The house account of the Ethereum wallet, whose key is threshold ECDSA.
     pub ethereum: Custody,
+    /// The house account of a second Ethereum wallet, whose single-address key is in SoftHSM.
+    pub hsm: Custody,
     /// The ERC-20 token.
     pub token: SampleToken,
     /// For each protocol, the time from requesting a key until it was active. MPC keys are 2-of-3.
@@ -66,7 +68,7 @@ impl ProductionDeployment {
         let protocols =
             [Protocol::FrostSecp256k1Tr, Protocol::Dkls23Secp256k1, Protocol::Pkcs11Secp256k1];
         let mut key_generation = Vec::new();
-        let [frost, ecdsa, _hsm] = protocols.map(|protocol| {
+        let [frost, ecdsa, hsm] = protocols.map(|protocol| {
             let started = Instant::now();
             let key = desk.key_of(protocol);
             key_generation.push((protocol, started.elapsed()));
@@ -74,6 +76,7 @@ impl ProductionDeployment {
         });
         let bitcoin = desk.house_custody(frost, BITCOIN);
         let ethereum = desk.house_custody(ecdsa, ETHEREUM);
+        let hsm = desk.house_custody(hsm, ETHEREUM);
         // Only now, because a server refuses signed requests during its first ten seconds.
         deployment.observer().start();
         let desk = &deployment.desk;
@@ -82,6 +85,7 @@ impl ProductionDeployment {
             deployment.deposit(house, amount);
             desk.keep_up(house);
         }
+        deployment.deposit(&hsm, HOUSE_WEI);
 
         let listed = unowned_address(ETHEREUM);
         let mut compliance = ComplianceServer::start(&deployment, "529900T8BM49AURSDO55", &listed);
@@ -95,6 +99,7 @@ impl ProductionDeployment {
             mirror,
             bitcoin,
             ethereum,
+            hsm,
             token,
             key_generation,
             log,

@@ -33,9 +33,6 @@ use crate::{
     config_file::MirrorConfigFile, name_request::AskName, output::note, postgres::PostgresCommand,
 };
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Verify a log, and serve it through the API or in PostgreSQL.
 #[derive(Parser)]
 #[command(name = "strongroom-mirror", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]

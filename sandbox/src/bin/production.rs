@@ -42,8 +42,8 @@ enum Request {
     Destinations { network: Network, count: usize },
     /// Returns the size of each of the log's tables in PostgreSQL, in bytes, with its indexes.
     LogBytes {},
-    /// Makes 2-of-3 signatures with the threshold ECDSA library alone, on each of several threads.
-    SignBare { threads: usize, each: u8 },
+    /// Makes a 2-of-3 signature with the threshold ECDSA library alone.
+    SignBare {},
 }
 
 fn main() {
@@ -100,11 +100,8 @@ fn respond(
                 WHERE relkind = 'r' AND relnamespace = 'strongroom_log'::regnamespace";
             production.database.sql(name, sql).parse().expect("an object")
         }
-        Request::SignBare { threads, each } => {
-            let sign = |round| drop(bare::sign(parties, 2, round, [7; 32]).expect("a signature"));
-            std::thread::scope(|scope| {
-                (0..threads).for_each(|_| drop(scope.spawn(|| (0..each).for_each(sign))));
-            });
+        Request::SignBare {} => {
+            bare::sign(parties, 2, 0, [7; 32]).expect("a signature");
             Value::Null
         }
     }

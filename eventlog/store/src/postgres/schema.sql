@@ -42,7 +42,7 @@ DO $$ BEGIN
   ALTER TABLE strongroom_log.segments ALTER entries SET COMPRESSION lz4, ALTER payloads SET COMPRESSION lz4;
 EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
 
--- The whole log, for people and other tools. Any query of it decompresses all segments.
+-- The whole log, for ad hoc queries and other tools. Any query of it decompresses all segments.
 CREATE VIEW strongroom_log.entries AS
   SELECT first + number - 1 AS position, entry, payload
     FROM strongroom_log.segments, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)

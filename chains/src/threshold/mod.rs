@@ -24,7 +24,7 @@ pub type ByParticipant<T> = BTreeMap<u16, T>;
 
 /// The maximum number of hashes in one threshold ECDSA session between two signers.
 ///
-/// They exchange 55 kB per hash, and a message between the server and a signer is hex-encoded and
+/// They exchange 55 kB per hash, and a message between the server and a signer is in base64 and
 /// limited to 16 MiB.
 pub const MAX_ECDSA_HASHES: usize = 140;
 

@@ -46,8 +46,7 @@ EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
 CREATE VIEW strongroom_log.entries AS
   SELECT first + number - 1 AS position, entry, payload
     FROM strongroom_log.segments, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)
-  UNION ALL SELECT position, entry, payload FROM strongroom_log.tail
-    WHERE position > (SELECT coalesce(max(last), 0) FROM strongroom_log.segments);
+  UNION ALL SELECT position, entry, payload FROM strongroom_log.tail;
 
 CREATE TABLE strongroom_log.leaf_tiles (
   number bigint NOT NULL PRIMARY KEY CHECK (number >= 0),
@@ -188,6 +187,14 @@ BEGIN
   RETURN NEW;
 END $$;
 
+-- These three keep each entry in exactly one of `tail` and `segments`.
+CREATE FUNCTION strongroom_log.delete_sealed() RETURNS trigger
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  DELETE FROM strongroom_log.tail WHERE position BETWEEN NEW.first AND NEW.last;
+  RETURN NULL;
+END $$;
+
 CREATE FUNCTION strongroom_log.keep_unsealed() RETURNS trigger
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -198,8 +205,21 @@ BEGIN
   RETURN NULL;
 END $$;
 
+CREATE FUNCTION strongroom_log.refuse_sealed() RETURNS trigger
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF (SELECT min(position) FROM inserted) <= (SELECT max(last) FROM strongroom_log.segments) THEN
+    RAISE EXCEPTION 'a segment already has an entry at this position' USING ERRCODE = 'unique_violation';
+  END IF;
+  RETURN NULL;
+END $$;
+
+CREATE TRIGGER delete_sealed AFTER INSERT ON strongroom_log.segments
+  FOR EACH ROW EXECUTE FUNCTION strongroom_log.delete_sealed();
 CREATE TRIGGER keep_unsealed AFTER DELETE ON strongroom_log.tail REFERENCING OLD TABLE AS deleted
   FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.keep_unsealed();
+CREATE TRIGGER refuse_sealed AFTER INSERT ON strongroom_log.tail REFERENCING NEW TABLE AS inserted
+  FOR EACH STATEMENT EXECUTE FUNCTION strongroom_log.refuse_sealed();
 CREATE TRIGGER seal BEFORE INSERT ON strongroom_log.segments
   FOR EACH ROW EXECUTE FUNCTION strongroom_log.seal();
 CREATE TRIGGER follow_the_head BEFORE INSERT ON strongroom_log.segments
@@ -237,6 +257,8 @@ CREATE TRIGGER refuse_change BEFORE INSERT OR DELETE OR TRUNCATE ON strongroom_l
 ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER follow_the_head;
 ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER refuse_change;
 ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER keep_unsealed;
+ALTER TABLE strongroom_log.tail ENABLE ALWAYS TRIGGER refuse_sealed;
+ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER delete_sealed;
 ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER seal;
 ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER follow_the_head;
 ALTER TABLE strongroom_log.segments ENABLE ALWAYS TRIGGER refuse_change;
@@ -271,7 +293,6 @@ DECLARE
   -- Only the entries of complete leaf tiles are sealed, because proofs hash the others from `tail`.
   sealable bigint := old_position - old_position % 256;
   sealed bigint := (SELECT coalesce(max(last), 0) FROM strongroom_log.segments);
-  first_sealed bigint;
   tile_end bigint;
 BEGIN
   UPDATE strongroom_log.head SET position = new_position, leaf = new_leaf, root = new_root
@@ -291,8 +312,7 @@ BEGIN
       SELECT coalesce(min(position) FILTER (WHERE bytes >= 524288), tile_end)
       FROM (SELECT position, sum(pg_column_size(payload)) OVER (ORDER BY position) AS bytes
         FROM strongroom_log.tail WHERE position > sealed AND position <= tile_end) AS sizes
-      RETURNING first, last INTO first_sealed, sealed;
-    DELETE FROM strongroom_log.tail WHERE position BETWEEN first_sealed AND sealed;
+      RETURNING last INTO sealed;
   END LOOP;
   IF cardinality(tile_numbers) > 0 THEN
     INSERT INTO strongroom_log.leaf_tiles SELECT * FROM unnest(tile_numbers, tile_hashes);

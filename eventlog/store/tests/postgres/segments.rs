@@ -50,22 +50,25 @@ async fn large_entries_get_short_segments_and_pages() {
 }
 
 #[tokio::test]
-async fn a_segment_takes_only_committed_entries_from_the_tail() {
+async fn an_entry_is_never_replaced_or_duplicated_by_sealing() {
     let url = sealed_log().await;
-    let insert = |values: &str| {
+    let insert = |rows: &str| {
         let sql = format!(
             "SELECT pg_advisory_lock(1397910631, 1); BEGIN; SELECT strongroom_log.take_fencing_token();
-             INSERT INTO strongroom_log.segments VALUES ({values}); COMMIT"
+             INSERT INTO strongroom_log.{rows}; COMMIT"
         );
         shared().try_sql("postgres", database(&url), &sql)
     };
-    for last in [100, 602] {
-        let error = insert(&format!("{last}")).unwrap_err();
-        assert!(error.contains("only committed entries"), "{error}");
+    for (rows, reason) in [
+        ("segments VALUES (100)", "only committed entries"),
+        ("segments VALUES (602)", "only committed entries"),
+        ("tail VALUES (5, 'forged', '[1]')", "already has an entry"),
+    ] {
+        let error = insert(rows).unwrap_err();
+        assert!(error.contains(reason), "{error}");
     }
-    insert("513, 513, ARRAY['forged'::bytea], ARRAY['[1]'::json]").unwrap();
-    let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
-    assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 601);
+    insert("segments VALUES (513, 513, ARRAY['forged'::bytea], ARRAY['[1]'::json])").unwrap();
+    assert_eq!(verify_all(&open(&url).await).await.unwrap().position.get(), 601);
 }
 
 #[tokio::test]

@@ -14,9 +14,10 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a proposal about users can stay open at least, in seconds. One officer can tighten the
-/// policy's lifetime to a minute, which would leave approvers no time to remove that officer.
-const MIN_USER_PROPOSAL_LIFETIME_S: u64 = 86_400;
+/// How long a proposal about users or the policy can stay open at least, in seconds. One officer, or
+/// a compromised server, can tighten the policy's lifetime to a minute, which would leave approvers
+/// no time to remove that officer or to restore the policy.
+const MIN_RECOVERY_LIFETIME_S: u64 = 86_400;
 
 /// A suspension that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -141,8 +142,9 @@ impl ActiveGovernance {
 
     /// Returns how long a proposal other than a transfer can stay open, in seconds.
     pub fn proposal_lifetime_s(&self, subject: &Subject) -> u64 {
-        let is_about_users = matches!(subject, Subject::Users(_) | Subject::Reinstate(_));
-        let min_s = if is_about_users { MIN_USER_PROPOSAL_LIFETIME_S } else { 0 };
+        let undoes_sabotage =
+            matches!(subject, Subject::Users(_) | Subject::Reinstate(_) | Subject::PolicyChange(_));
+        let min_s = if undoes_sabotage { MIN_RECOVERY_LIFETIME_S } else { 0 };
         self.policy.proposal_lifetime_s.max(min_s)
     }
 

@@ -26,6 +26,8 @@ use strongroom_domain::{
 
 /// The maximum number of entries in one page of a list.
 const PAGE_SIZE: usize = 100;
+/// The maximum number of pages in a list, so that a node that ignores `page` can't exhaust memory.
+const MAX_PAGES: u32 = 1_000;
 
 /// A client for a Blockfrost-compatible Cardano API.
 pub struct CardanoNode {
@@ -84,16 +86,19 @@ impl CardanoNode {
     /// Fetches all pages of a list.
     async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, NodeError> {
         let mut items = Vec::new();
-        for page in 1_u32.. {
+        for page in 1..=MAX_PAGES {
             let query = json!({ "count": PAGE_SIZE, "page": page });
             let part: Vec<T> = self.rpc.request(path, query).await?;
+            if part.len() > PAGE_SIZE {
+                return Err(self.rpc.malformed(path, "a page has more entries than requested"));
+            }
             let is_last = part.len() < PAGE_SIZE;
             items.extend(part);
             if is_last {
-                break;
+                return Ok(items);
             }
         }
-        Ok(items)
+        Err(self.rpc.malformed(path, &format!("the list has more than {MAX_PAGES} pages")))
     }
 
     /// Returns the tip and its slot.

@@ -3,7 +3,7 @@
 //! An unrecognized response is reported as an unavailable node, and the caller retries.
 
 use super::CardanoNode;
-use crate::{BroadcastOutcome, NodeError, RejectionReason, transport::shorten, verdict::Verdict};
+use crate::{BroadcastOutcome, NodeError, RejectionReason, verdict::Verdict};
 use strongroom_chains::SignedTx;
 
 const METHOD: &str = "tx/submit";
@@ -36,7 +36,7 @@ impl CardanoNode {
             return self.rpc.accepted(METHOD, &message.trim().trim_matches('"').into(), signed);
         }
         // For example, HTTP 425 means that the node's mempool is full.
-        let unknown = || format!("it responds with HTTP {status}: {}", shorten(&message));
+        let unknown = || format!("it responds with HTTP {status}: {message}");
         let reason = refusal(status, &message).ok_or_else(|| self.rpc.unavailable(unknown()))?;
         Ok(Verdict::Rejected(reason).with_message(&message))
     }

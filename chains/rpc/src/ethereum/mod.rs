@@ -150,11 +150,8 @@ impl EthereumNode {
     async fn full_block(&self, height: u64) -> Result<Option<Block>, NodeError> {
         let block: Option<Block> =
             self.rpc.request(BY_NUMBER, json!([U64::from(height), true])).await?;
-        if let Some(Block { number: Quantity(number), .. }) = block
-            && number != height
-        {
-            let reason = format!("requested block {height}, but received block {number}");
-            return Err(self.rpc.malformed(BY_NUMBER, &reason));
+        if let Some(Block { number: Quantity(number), .. }) = block {
+            self.rpc.expect_height(BY_NUMBER, height, number)?;
         }
         Ok(block)
     }

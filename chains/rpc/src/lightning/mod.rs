@@ -7,11 +7,12 @@
 //! 1, so height 0 is a synthetic, empty genesis block ([`genesis_block`]).
 
 use crate::{
-    BroadcastOutcome, BroadcastRejection, ChainNode, Endpoint, NodeError, RejectionReason,
-    ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, RejectionReason, ScanScope,
+    TransactionStatus,
     collector::PaymentCollector,
     port::{IsOurs, Liquidity, NodeFuture, OnChainBalances, PendingReason, ScannedBlock},
     transport::{ChainIdCheck, RpcStyle, Transport},
+    verdict::Verdict,
 };
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -78,7 +79,10 @@ impl LightningNode {
         if number > self.status().await?.last.height {
             return Ok(None);
         }
-        self.get(&format!("events/{number}")).await.map(Some)
+        let path = format!("events/{number}");
+        let event: GateEvent = self.get(&path).await?;
+        self.rpc.expect_height(&path, number, event.at.height)?;
+        Ok(Some(event))
     }
 
     /// Maps an instruction's progress to a transaction status.
@@ -175,7 +179,7 @@ impl ChainNode for LightningNode {
                         }
                         InstructionFailure::Invalid => RejectionReason::Invalid,
                     };
-                    BroadcastOutcome::Rejected(BroadcastRejection { reason, message })
+                    Verdict::Rejected(reason).with_message(&message)
                 }
                 InstructionProgress::Unknown => {
                     return Err(self.rpc.malformed("orders", "it has lost the order"));

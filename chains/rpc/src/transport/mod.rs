@@ -193,6 +193,20 @@ impl Transport {
         Err(NodeError::WrongChain { node, expected: expected.to_owned(), actual: shorten(actual) })
     }
 
+    /// Fails if the node returned a block at another height than the requested one.
+    pub(crate) fn expect_height(
+        &self,
+        method: &str,
+        expected: u64,
+        actual: u64,
+    ) -> Result<(), NodeError> {
+        if actual == expected {
+            return Ok(());
+        }
+        let reason = format!("requested block {expected}, but received block {actual}");
+        Err(self.malformed(method, &reason))
+    }
+
     /// Forces a new chain ID check before the next call if this result indicates an outage.
     fn recheck_on_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
         if response.as_ref().is_err_and(NodeError::is_unavailable) {
@@ -356,7 +370,7 @@ impl Transport {
                     if is_text { response.chunk().await.ok().flatten() } else { None };
                 let explanation =
                     explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
-                let explanation = self.sanitize(&explanation.unwrap_or_default());
+                let explanation = explanation.unwrap_or_default();
                 return Err(
                     self.unavailable(format!("it responds with HTTP {status}{explanation}"))
                 );
@@ -414,7 +428,7 @@ impl Transport {
         };
         if let Some(fault) = reply.error {
             return Err(match fault.code {
-                IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(self.sanitize(&fault.message)),
+                IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(fault.message),
                 code => self.rejected(method, code, &fault.message),
             });
         }
@@ -448,7 +462,7 @@ impl Transport {
     }
 
     pub(crate) fn unavailable(&self, reason: impl Into<String>) -> NodeError {
-        NodeError::Unavailable { node: self.endpoint.name(), reason: reason.into() }
+        NodeError::Unavailable { node: self.endpoint.name(), reason: self.sanitize(&reason.into()) }
     }
 
     pub(crate) fn malformed(&self, method: &str, reason: &(impl ToString + ?Sized)) -> NodeError {

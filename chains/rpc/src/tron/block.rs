@@ -162,13 +162,27 @@ impl TronNode {
     /// a block with a transaction that the node can't serialize.
     pub(super) async fn block_ref(&self, height: u64) -> Result<Option<BlockRef>, NodeError> {
         let request = json!({ "id_or_num": height.to_string(), "detail": false });
-        Ok(self.find::<Response>(HEADER, request).await?.map(|header| header.at()))
+        Ok(self.find_block(HEADER, request, height).await?.map(|header| header.at()))
     }
 
     /// Fetches a block with its transactions. Returns `None` if it isn't final or doesn't exist.
     async fn block_at(&self, height: u64) -> Result<Option<Response>, NodeError> {
         // With `visible: true`, java-tron prints user-supplied bytes as text, and fails on some mainnet blocks.
-        self.find(BY_NUMBER, json!({ "num": height })).await
+        self.find_block(BY_NUMBER, json!({ "num": height }), height).await
+    }
+
+    /// Like [`Self::find`], but checks that the response is the block at `height`.
+    async fn find_block(
+        &self,
+        method: &str,
+        params: Value,
+        height: u64,
+    ) -> Result<Option<Response>, NodeError> {
+        let block: Option<Response> = self.find(method, params).await?;
+        if let Some(block) = &block {
+            self.rpc.expect_height(method, height, block.at().height)?;
+        }
+        Ok(block)
     }
 
     /// Calls a lookup method. Returns `None` for an empty object, which is how nodes report "not

@@ -101,6 +101,11 @@ impl CheckedApprovalMessage {
             return Err(nothing_to_sign(&approval).unwrap_or_else(malformed));
         };
         let approver = field("approver_id").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
+        Self::new(text, proposal, approver, vote)
+    }
+
+    /// Like [`Self::read`], for a `text` that the caller has fetched.
+    pub fn new(text: &str, proposal: ProposalId, approver: UserId, vote: Vote) -> Result<Self> {
         check(text, proposal, approver, vote == Vote::Reject)?;
         Ok(Self { proposal, vote, text: text.to_owned() })
     }

@@ -39,7 +39,7 @@ use strongroom_domain::{
     policy::Label,
     proposal::{ProposalEvent, Subject},
 };
-use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
+use strongroom_eventlog::{EntryRef, Head, Payload, Position, export::RawEntry, leaf_hash};
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{SecretText, confidential_url, outlive_terminal, read_secret_text};
 use tokio::{
@@ -252,11 +252,11 @@ impl AutoApprover {
     async fn vote(&self, proposal: ProposalId) -> Result<()> {
         let approval = CheckedApprovalMessage::read(&self.server, proposal, Vote::Approve).await?;
         let opened_at = approval.opened_at()?;
-        let subject = self.subject(approval.proposal(), opened_at).await?;
-        let external_id = external_id_of(&subject).context("the proposal has no external ID")?;
+        let verified = VerifiedProposal::new(&approval, &self.entry(opened_at.position).await?)?;
+        let external_id = verified.external_id().context("the proposal has no external ID")?;
         let order = self.accounting.order(external_id).await;
         let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
-        let difference = first_difference(&subject, &order).map_err(|error| {
+        let difference = verified.first_difference(&order).map_err(|error| {
             anyhow!("the accounting system's response is not an order: {error}")
         })?;
         let Some(field) = difference else {
@@ -317,33 +317,64 @@ impl AutoApprover {
         Ok(())
     }
 
-    /// Fetches the entry `opened_at`, verifies it against its hash, and returns the proposal's
-    /// subject.
-    async fn subject(&self, proposal: ProposalId, opened_at: Head) -> Result<Subject> {
-        let after = opened_at.position.previous().unwrap_or_default();
+    /// Fetches the entry at `position`, without verifying it.
+    async fn entry(&self, position: Position) -> Result<RawEntry> {
+        let after = position.previous().unwrap_or_default();
         let page = self.server.get(&format!("/log/entries?limit=1&after={after}")).await?;
         let bytes = |pointer: &str| {
             let text = page.pointer(pointer).and_then(Value::as_str);
-            text.map(str::as_bytes).context("the server doesn't have the approval message's entry")
+            text.map(Vec::from).context("the server doesn't have the approval message's entry")
         };
-        let entry_bytes = bytes("/items/0/entry")?;
-        let payload = bytes("/items/0/payload")?;
-        let entry = EntryRef::parse(entry_bytes)?;
-        let head = Head { position: entry.position, leaf: leaf_hash(entry_bytes) };
+        Ok(RawEntry { entry: bytes("/items/0/entry")?, payload: bytes("/items/0/payload")? })
+    }
+}
+
+/// A proposal's subject, taken from the log entry that its approval message names. This is all that
+/// an auto-approver decides on.
+pub struct VerifiedProposal(Subject);
+
+impl VerifiedProposal {
+    /// Verifies `raw` against the hash in `message`, and reads the proposal from it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `raw` is another entry, or doesn't open the proposal that `message` names.
+    pub fn new(message: &CheckedApprovalMessage, raw: &RawEntry) -> Result<Self> {
+        let entry = EntryRef::parse(&raw.entry)?;
+        let head = Head { position: entry.position, leaf: leaf_hash(&raw.entry) };
         ensure!(
-            head == opened_at,
+            head == message.opened_at()?,
             "the server returned a different entry from the one in the approval message"
         );
-        let payload_root = Payload::parse(payload)?.root();
+        let payload_root = Payload::parse(&raw.payload)?.root();
         ensure!(payload_root == entry.payload_root, "the payload doesn't match its log entry");
-        let events = RecordedEntry::read(&entry, head.leaf, payload)?.events;
+        let events = RecordedEntry::read(&entry, head.leaf, &raw.payload)?.events;
         // An entry can open several proposals, but the signature counts only for the one that the
         // message names.
         let subject = events.into_iter().find_map(|(stream, event)| {
             let Event::Proposal(ProposalEvent::Opened(opened)) = event else { return None };
-            (stream == Stream::Proposal(proposal)).then_some(opened.subject)
+            (stream == Stream::Proposal(message.proposal())).then_some(opened.subject)
         });
-        subject.context("the approval message's entry doesn't open this proposal")
+        subject.map(Self).context("the approval message's entry doesn't open this proposal")
+    }
+
+    /// Returns the external ID under which the accounting system has the order, if there is one.
+    pub fn external_id(&self) -> Option<&Label> {
+        if let Subject::BookTransfer(book_transfer) = &self.0 {
+            return Some(&book_transfer.external_id);
+        }
+        let Subject::Transfer(transfer) = &self.0 else { return None };
+        transfer.intent.external_id.as_ref()
+    }
+
+    /// Returns the name of the first field in which the proposal differs from `order`, the JSON body
+    /// with which the accounting system requested it. `None` means that it may be approved.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `order` isn't an order of the proposal's kind.
+    pub fn first_difference(&self, order: &[u8]) -> serde_json::Result<Option<&'static str>> {
+        first_difference(&self.0, order)
     }
 }
 
@@ -393,14 +424,6 @@ impl AccountingSystem {
         let order = read_body(response, MAX_ORDER_BYTES).await?;
         order.ok_or_else(|| anyhow!("its response exceeds {MAX_ORDER_BYTES} bytes"))
     }
-}
-
-fn external_id_of(subject: &Subject) -> Option<&Label> {
-    if let Subject::BookTransfer(book_transfer) = subject {
-        return Some(&book_transfer.external_id);
-    }
-    let Subject::Transfer(transfer) = subject else { return None };
-    transfer.intent.external_id.as_ref()
 }
 
 /// Returns the name of the first field in which the proposal differs from the order.

@@ -79,7 +79,7 @@ mod withdrawal;
 pub use approval_key::OpenApprovalKey;
 pub use approve::{Ballot, CheckedApprovalMessage};
 pub use arguments::{CliArguments, log_warnings};
-pub use auto_approver::AutoApproverArguments;
+pub use auto_approver::{AutoApproverArguments, VerifiedProposal};
 pub use bulk_approval::CheckedBulkApproval;
 pub use connection::ServerClient;
 pub use halt::{HaltConfig, HaltTarget};

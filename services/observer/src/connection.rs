@@ -1,7 +1,7 @@
 //! The connection to the custody server: a verified copy of its log, and signed requests. The
 //! server may be compromised, so every entry is verified before it is used.
 
-use crate::{copy::LogCopy, reasons};
+use crate::{ObservedLog, copy::LogCopy, reasons};
 use futures::{FutureExt as _, future::BoxFuture};
 use serde_json::{Value, json};
 use std::{
@@ -176,36 +176,13 @@ impl CustodyConnection {
         self.0.service_account
     }
 
-    /// Signs and submits an attestation that our own nodes confirm these facts. Each maps to the
-    /// hash of the log's claim at the time it was compared with the chain.
-    pub(crate) async fn observe(
-        &self,
-        contents: &BTreeMap<AttestedFact, Digest>,
-    ) -> Result<(), StepError> {
-        let (log, unsigned) = self.unsigned()?;
-        let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents));
-        let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
-        self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
-    }
-
-    /// Requests that the custody server rescan a block, because the log lacks one of its deposits.
-    pub(crate) async fn report_unread(
-        &self,
-        network: Network,
-        height: u64,
-    ) -> Result<(), AskError> {
-        let body = json!({ "network": network, "height": height });
-        let key = Uuid::now_v7().to_string();
-        self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
-    }
-
     /// Returns the log's ID, and a signature record with this service account and the current time
     /// for [`Self::sign`] to complete.
     pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
         let log = self.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(|refusal| StepError::Unavailable(refusal.reason))?;
         let service_account = self.0.service_account;
-        let at = self.now();
+        let at = Log::now(self);
         Ok((log, ServiceAccountSignature { service_account, at, signature: Bytes::default() }))
     }
 
@@ -254,6 +231,29 @@ impl CustodyConnection {
 impl ReadState for CustodyConnection {
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.read(read)
+    }
+}
+
+impl ObservedLog for CustodyConnection {
+    fn now(&self) -> Timestamp {
+        Log::now(self)
+    }
+
+    fn service_account(&self) -> UserId {
+        self.0.service_account
+    }
+
+    async fn observe(&self, contents: &BTreeMap<AttestedFact, Digest>) -> Result<(), StepError> {
+        let (log, unsigned) = self.unsigned()?;
+        let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents));
+        let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
+        self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
+    }
+
+    async fn report_unread(&self, network: Network, height: u64) -> Result<(), AskError> {
+        let body = json!({ "network": network, "height": height });
+        let key = Uuid::now_v7().to_string();
+        self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
     }
 }
 

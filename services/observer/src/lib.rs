@@ -4,6 +4,7 @@
 //!
 //! - [`observe`] runs it until SIGTERM or SIGINT.
 //! - [`LogWatch`] lets the compliance server run it alongside other jobs.
+//! - [`Observer`] is the job that compares and attests.
 //! - [`CustodyConnection`] keeps the verified copy of the log, and sends signed requests.
 
 mod config;
@@ -16,5 +17,5 @@ mod witnessing;
 
 pub use config::ObserverConfig;
 pub use connection::{ConnectionSettings, CustodyConnection, read_copy};
-pub use job::ObserverSettings;
+pub use job::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
 pub use log_watch::{LogWatch, observe};

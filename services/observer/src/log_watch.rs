@@ -21,7 +21,8 @@ use tokio::{
 };
 
 use crate::{
-    ConnectionSettings, CustodyConnection, ObserverConfig, job, reasons, witnessing::Witnessing,
+    ConnectionSettings, CustodyConnection, Observer, ObserverConfig, reasons,
+    witnessing::Witnessing,
 };
 
 /// The subdirectory of `data` that holds the open alerts and the webhook outbox.
@@ -144,7 +145,9 @@ impl<'a> LogWatch<'a> {
         }
         worker.start(Witnessing(self.custody.clone()));
         let settings = self.config.observer;
-        job::start(&mut worker, self.custody.clone(), self.nodes.clone(), settings);
+        let (observer, requested) =
+            Observer::new(self.custody.clone(), self.nodes.clone(), settings);
+        worker.start_with(observer, requested);
         tracing::info!(networks = self.nodes.len(), "observing");
         Ok(worker)
     }

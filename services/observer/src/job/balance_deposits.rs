@@ -1,7 +1,7 @@
 //! Verifies balance deposits. The observer attests only that the address held the reported balance
 //! after the deposit's block. The domain decides how much of that is new (decision 0071).
 
-use super::{Observer, ObserverScratch, chain::Chain};
+use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
 use std::time::Duration;
 use strongroom_domain::{Amount, State, deposit::DepositSeen};
@@ -11,7 +11,7 @@ use strongroom_worker::{Next, StepError};
 /// The pause before another attempt to verify a balance, which can read thousands of blocks.
 const RETRY_INTERVAL: Duration = Duration::from_mins(10);
 
-impl Observer {
+impl<L: ObservedLog> Observer<L> {
     /// Returns `None` if the chain confirms the `reported` balance, and otherwise what to wait for.
     pub(super) async fn verify_balance(
         &self,
@@ -32,7 +32,7 @@ impl Observer {
         } else if node.block_hash(block.height).await?.as_ref() != Some(&block.hash) {
             reasons::block_hash_differs()
         } else {
-            let tokens = self.custody.read(State::tokens);
+            let tokens = self.custody.read_state(State::tokens);
             match past_balance(node, &tokens, seen).await.map_err(StepError::unavailable)? {
                 PastBalance::Exactly(balance) | PastBalance::AtLeast(balance)
                     if balance >= reported =>

@@ -2,7 +2,7 @@
 //! reconciliation, to detect funds that moved without an entry. This runs hourly by default, and
 //! whenever a proof of reserves is waiting for it.
 
-use super::{Observer, ObserverScratch, chain::Chain, finding_alert};
+use super::{ObservedLog, Observer, ObserverScratch, chain::Chain, finding_alert};
 use crate::reasons;
 use serde_json::json;
 use std::{
@@ -22,7 +22,7 @@ use strongroom_rpc::{
     AddressSelection, FundsLocation, SLICES, ScanResult, SliceRotation, TransactionStatus,
     WalletScan,
 };
-use strongroom_worker::{Log as _, Next, StateReason, StepError, after};
+use strongroom_worker::{Next, StateReason, StepError, after};
 
 /// A surplus raises an alert after this many regular comparison intervals. The server may need a
 /// whole rotation to find and credit it.
@@ -69,13 +69,13 @@ enum GapStatus {
     Recorded,
 }
 
-impl Observer {
+impl<L: ObservedLog> Observer<L> {
     pub(super) async fn compare_balances(
         &self,
         chain: &Chain,
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
-        let claims = self.custody.read(|state| self.awaited_claims(state, chain.network));
+        let claims = self.custody.read_state(|state| self.awaited_claims(state, chain.network));
         let balances = scratch.balances.get_or_insert_default();
         if claims.iter().any(|(fact, ..)| !balances.awaited.contains(fact)) {
             balances.comparisons = 0;
@@ -97,12 +97,12 @@ impl Observer {
             let grace_s = u64::from(self.settings.compare_every_s.get())
                 .saturating_mul(SURPLUS_INTERVALS.into());
             let alert_at = self.custody.now().plus_seconds(grace_s);
-            self.custody.read(|state| {
+            self.custody.read_state(|state| {
                 balances.recheck = result.addresses_to_recheck(state);
                 balances.note_surpluses(state, &result, alert_at);
             });
             if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alert()) {
-                self.custody.read(|state| balances.note_gaps(state, &result));
+                self.custody.read_state(|state| balances.note_gaps(state, &result));
                 balances.gaps_noted_at = self.custody.now();
             }
             for (fact, content, wallet, reserve) in &claims {
@@ -166,7 +166,8 @@ impl Observer {
         chain: &Chain,
         selection: &AddressSelection,
     ) -> Result<Option<ScanResult>, StepError> {
-        let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
+        let Some(confirmations) =
+            self.custody.read_state(|state| chain.required_confirmations(state))
         else {
             return Ok(None);
         };
@@ -193,7 +194,7 @@ impl Observer {
         chain: &Chain,
         wallet: WalletId,
     ) -> Result<bool, StepError> {
-        let payments: Vec<Confirmed> = self.custody.read(|state| {
+        let payments: Vec<Confirmed> = self.custody.read_state(|state| {
             let unobserved_payment = |id: &TransferId| {
                 let Transfer::Confirmed(payment) = state.transfers.get(id)? else { return None };
                 let is_unobserved = missing_observers(state, AttestedFact::Paid(*id)) > 0;

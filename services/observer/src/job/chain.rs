@@ -1,7 +1,7 @@
 //! The observer's access to one network's nodes. The tip and recent blocks are cached for a few
 //! seconds, because many deposits share a block.
 
-use crate::{CustodyConnection, reasons};
+use crate::reasons;
 use futures::{StreamExt as _, stream::BoxStream};
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
-use strongroom_rpc::{BlockReader, ChainNode, NodeError, NodePool, ScannedBlock};
+use strongroom_rpc::{BlockReader, ChainNode, NodeError, NodePool, ReadState, ScannedBlock};
 use strongroom_worker::StepError;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -99,7 +99,7 @@ impl Chain {
     /// Reads the block at this height with the same code as the custody server.
     pub(super) async fn deposits(
         &self,
-        custody: &CustodyConnection,
+        custody: &impl ReadState,
         height: u64,
     ) -> Result<BlockDeposits, StepError> {
         let _reading = self.reading.lock().await;
@@ -113,7 +113,7 @@ impl Chain {
     /// Like [`Self::deposits`], for a batch of blocks from the start of `heights`.
     pub(super) fn read_batch<'a>(
         &'a self,
-        custody: &'a CustodyConnection,
+        custody: &'a impl ReadState,
         heights: RangeInclusive<u64>,
     ) -> BoxStream<'a, (u64, Result<BlockDeposits, StepError>)> {
         let blocks = self.reader.read_batch(custody, self.node().as_ref(), heights);
@@ -131,13 +131,13 @@ impl Chain {
 
     fn cache_block(
         &self,
-        custody: &CustodyConnection,
+        custody: &impl ReadState,
         height: u64,
         block: Result<Option<ScannedBlock>, NodeError>,
     ) -> Result<BlockDeposits, StepError> {
         let block =
             block?.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
-        let by_id = Arc::new(custody.read(|state| {
+        let by_id = Arc::new(custody.read_state(|state| {
             let arrivals = block.arrivals.iter();
             let deposits = arrivals
                 .filter_map(|arrival| self.reader.index().deposit(state, arrival, &block.at));

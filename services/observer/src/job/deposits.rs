@@ -2,7 +2,7 @@
 //! confirmed, and the log must have each payment to a deposit address.
 
 use super::{
-    Observer, ObserverItem, ObserverScratch,
+    ObservedLog, Observer, ObserverItem, ObserverScratch,
     chain::{BlockDeposits, Chain},
 };
 use crate::reasons;
@@ -18,9 +18,7 @@ use strongroom_domain::{
     is_from_unrecorded_payment,
 };
 use strongroom_rpc::{MAX_SCAN_LAG, is_worth_sweeping};
-use strongroom_worker::{
-    Log as _, Next, StateReason, StepError, reasons::chain_tip_stalled, with_lag_alert,
-};
+use strongroom_worker::{Next, StateReason, StepError, reasons::chain_tip_stalled, with_lag_alert};
 use tokio::time::Instant;
 
 /// After this many consecutive failures, each further one triggers a failover.
@@ -38,7 +36,7 @@ struct ConfirmedDeposit {
     is_credited: bool,
 }
 
-impl Observer {
+impl<L: ObservedLog> Observer<L> {
     /// Reads each block once it is confirmed, and creates an item for any block with a deposit that
     /// the log lacks.
     pub(super) async fn read_new_blocks(
@@ -46,7 +44,8 @@ impl Observer {
         chain: &Chain,
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
-        let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
+        let Some(confirmations) =
+            self.custody.read_state(|state| chain.required_confirmations(state))
         else {
             return Ok(Next::Done);
         };
@@ -111,7 +110,7 @@ impl Observer {
     /// Those that the domain rules reject, such as internal transfers and unadmitted tokens, are
     /// rightly absent and excluded.
     fn unrecorded_deposits(&self, deposits: &BlockDeposits) -> Vec<DepositSeen> {
-        self.custody.read(|state| {
+        self.custody.read_state(|state| {
             let is_unrecorded = |(id, seen): &(&DepositId, &DepositSeen)| {
                 let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
                 let is_held_back = seen.origin == DepositOrigin::Payment
@@ -137,7 +136,7 @@ impl Observer {
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         // The chain's item will read the block once it is confirmed.
-        let confirmations = self.custody.read(|state| chain.required_confirmations(state));
+        let confirmations = self.custody.read_state(|state| chain.required_confirmations(state));
         if chain.confirmed_height(confirmations.unwrap_or(u32::MAX)).await? < Some(height) {
             return Ok(Next::Done);
         }
@@ -165,7 +164,8 @@ impl Observer {
         id: DepositId,
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
-        let Some(deposit) = self.custody.read(|state| self.confirmed_deposit(state, chain, id))
+        let Some(deposit) =
+            self.custody.read_state(|state| self.confirmed_deposit(state, chain, id))
         else {
             return Ok(Next::Done);
         };
@@ -242,7 +242,7 @@ impl Observer {
             }
             None => Some(reasons::deposit_not_in_block()),
             Some(on_chain)
-                if self.custody.read(|state| is_from_unrecorded_payment(state, on_chain)) =>
+                if self.custody.read_state(|state| is_from_unrecorded_payment(state, on_chain)) =>
             {
                 Some(reasons::deposit_source_unrecorded())
             }

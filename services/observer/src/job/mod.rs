@@ -21,7 +21,7 @@ mod deposits;
 mod transfers;
 
 use self::{balances::BalancesScratch, chain::Chain, transfers::TransferScratch};
-use crate::{CustodyConnection, reasons};
+use crate::reasons;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -31,13 +31,14 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    DepositId, Digest, Network, Reason, State, Stream, Timestamp, TransferId,
+    DepositId, Digest, Network, Reason, State, Stream, Timestamp, TransferId, UserId,
     attestation::{AttestedFact, MAX_FACTS},
     awaits_observer, fact_content,
     governance::Role,
 };
-use strongroom_rpc::NodePool;
-use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup, Worker, after};
+use strongroom_follower::AskError;
+use strongroom_rpc::{NodePool, ReadState};
+use strongroom_worker::{Job, Next, StateReason, StepError, Wakeup, after};
 use tokio::{sync::mpsc, time::Instant};
 
 /// The minimum number of poll intervals between attestations, so that one log entry covers many
@@ -85,24 +86,30 @@ impl ObserverSettings {
     }
 }
 
-/// Starts the observer job. It attests nothing about networks without a node.
-pub(crate) fn start(
-    worker: &mut Worker,
-    custody: CustodyConnection,
-    nodes: BTreeMap<Network, Arc<NodePool>>,
-    settings: ObserverSettings,
-) {
-    let chains = nodes
-        .into_iter()
-        .map(|(network, pool)| (network, Chain::new(network, pool, settings.poll())))
-        .collect();
-    let (requests, requested) = mpsc::unbounded_channel();
-    let observer = Observer { custody, chains, settings, unsigned: Mutex::default(), requests };
-    worker.start_with(observer, requested);
+/// An observer's view of the custody server: the verified state of its log, and the requests that
+/// an observer sends to it.
+pub trait ObservedLog: ReadState + Send + 'static {
+    /// Returns the current time on the observer's clock.
+    fn now(&self) -> Timestamp;
+    /// Returns the observer's ID in the governance configuration.
+    fn service_account(&self) -> UserId;
+    /// Signs and submits an attestation that the observer's nodes confirm these facts. Each maps to
+    /// the hash of the log's claim at the time it was compared with the chain.
+    fn observe(
+        &self,
+        contents: &BTreeMap<AttestedFact, Digest>,
+    ) -> impl Future<Output = Result<(), StepError>> + Send;
+    /// Requests that the custody server rescan a block, because the log lacks one of its deposits.
+    fn report_unread(
+        &self,
+        network: Network,
+        height: u64,
+    ) -> impl Future<Output = Result<(), AskError>> + Send;
 }
 
-struct Observer {
-    custody: CustodyConnection,
+/// The [`Job`] that compares the log `L` with chain nodes, and attests what they confirm.
+pub struct Observer<L> {
+    custody: L,
     chains: BTreeMap<Network, Chain>,
     settings: ObserverSettings,
     /// The facts that the nodes have confirmed, each with the hash of the log's claim at that time.
@@ -111,15 +118,18 @@ struct Observer {
     requests: mpsc::UnboundedSender<ObserverItem>,
 }
 
-/// An item of the job.
+/// Something that an [`Observer`] checks or does.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum ObserverItem {
+pub enum ObserverItem {
     /// The new blocks of a network.
     Chain(Network),
     /// A block that can't be read, or that has a deposit which the log may lack.
     Block(Network, u64),
+    /// A deposit that the log reports as confirmed or reverted.
     Deposit(DepositId),
+    /// The outcome of a transfer.
     Transfer(TransferId),
+    /// The balances of a network's wallets.
     Balances(Network),
     /// The next attestation, which covers what all other items have verified.
     Signature,
@@ -140,7 +150,7 @@ impl fmt::Display for ObserverItem {
 
 /// An item's state between its steps. Each kind of item uses only some of the fields.
 #[derive(Default)]
-struct ObserverScratch {
+pub struct ObserverScratch {
     /// The number of consecutive checks that failed or found a disagreement.
     looks: u32,
     /// The hash of the log's claim when the chain last confirmed it.
@@ -155,7 +165,7 @@ struct ObserverScratch {
     balances: Option<Box<BalancesScratch>>,
 }
 
-impl Job for Observer {
+impl<L: ObservedLog> Job for Observer<L> {
     const NAME: &'static str = "observer";
     const CONCURRENCY: usize = 16;
     /// Long, because a node scans its whole UTXO set to find the wallets' outputs. Every other call
@@ -167,7 +177,7 @@ impl Job for Observer {
     fn items(&self) -> Vec<ObserverItem> {
         let chains = self.chains.keys().copied().map(ObserverItem::Chain);
         let mut items: Vec<_> = chains.chain(self.balance_items()).collect();
-        self.custody.read(|state| {
+        self.custody.read_state(|state| {
             items.extend(state.checked_deposits.iter().copied().map(ObserverItem::Deposit));
             items.extend(state.open_transfers.iter().copied().map(ObserverItem::Transfer));
         });
@@ -211,7 +221,22 @@ impl Job for Observer {
     }
 }
 
-impl Observer {
+impl<L: ObservedLog> Observer<L> {
+    /// Creates the job, and the channel on which it requests its items' next steps. It attests
+    /// nothing about networks without a node.
+    pub fn new(
+        custody: L,
+        nodes: BTreeMap<Network, Arc<NodePool>>,
+        settings: ObserverSettings,
+    ) -> (Self, mpsc::UnboundedReceiver<ObserverItem>) {
+        let chains = nodes
+            .into_iter()
+            .map(|(network, pool)| (network, Chain::new(network, pool, settings.poll())))
+            .collect();
+        let (requests, requested) = mpsc::unbounded_channel();
+        (Self { custody, chains, settings, unsigned: Mutex::default(), requests }, requested)
+    }
+
     fn balance_items(&self) -> Vec<ObserverItem> {
         self.chains.keys().copied().map(ObserverItem::Balances).collect()
     }
@@ -219,7 +244,7 @@ impl Observer {
     /// Returns the chain that an item is about, or `None` if its network has no node here or the
     /// log has closed the item.
     fn chain_of(&self, item: ObserverItem) -> Option<&Chain> {
-        let network = self.custody.read(|state| match item {
+        let network = self.custody.read_state(|state| match item {
             ObserverItem::Chain(network)
             | ObserverItem::Block(network, _)
             | ObserverItem::Balances(network) => Some(network),
@@ -249,7 +274,7 @@ impl Observer {
     /// read of the log as the data that was compared with the chain. Otherwise the server could
     /// swap the claim in between.
     fn agree(&self, fact: AttestedFact, content: Digest) {
-        if self.custody.read(|state| self.is_awaited(state, fact)) {
+        if self.custody.read_state(|state| self.is_awaited(state, fact)) {
             self.unsigned().insert(fact, content);
             self.request(ObserverItem::Signature);
         }
@@ -271,7 +296,7 @@ impl Observer {
     async fn sign(&self, scratch: &mut ObserverScratch) -> Result<Next, StepError> {
         let now = self.custody.now();
         if now >= scratch.next_signature {
-            let contents: BTreeMap<_, _> = self.custody.read(|state| {
+            let contents: BTreeMap<_, _> = self.custody.read_state(|state| {
                 let mut unsigned = self.unsigned();
                 unsigned.retain(|fact, content| {
                     self.is_awaited(state, *fact) && fact_content(state, *fact) == Some(*content)

@@ -3,7 +3,7 @@
 //! expiry keeps from conflicting with the old ones, once observers see that no attempt can still
 //! pay.
 
-use super::{Observer, ObserverScratch, chain::Chain};
+use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
 use std::{collections::BTreeMap, ops::Range};
 use strongroom_chains::{DecodedTx, TransferContext};
@@ -68,7 +68,7 @@ struct OpenTransfer {
     attempts: Vec<DecodedTx>,
 }
 
-impl Observer {
+impl<L: ObservedLog> Observer<L> {
     /// Checks a transfer against its chain. `chain` is `None` once the log has closed the transfer.
     pub(super) async fn look_at_transfer(
         &self,
@@ -77,7 +77,7 @@ impl Observer {
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let transfer_scratch = scratch.transfer.get_or_insert_default();
-        let open_transfer = self.custody.read(|state| {
+        let open_transfer = self.custody.read_state(|state| {
             transfer_scratch.note(state, id);
             self.open_transfer(state, id)
         });

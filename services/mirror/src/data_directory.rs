@@ -17,11 +17,11 @@ const ACCEPTED_ROLLBACK: &str = "accepted-rollback";
 
 /// A mirror's data directory.
 #[derive(Clone)]
-pub(crate) struct DataDirectory(PathBuf);
+pub struct DataDirectory(PathBuf);
 
 impl DataDirectory {
     /// Opens the directory, and creates it with mode 0700 if necessary.
-    pub(crate) fn open(path: &Path) -> Result<Self> {
+    pub fn open(path: &Path) -> Result<Self> {
         make_private_directory(path)?;
         Ok(Self(path.to_owned()))
     }
@@ -54,7 +54,7 @@ impl DataDirectory {
 
     /// Exists while the mirror is halted. Its first line is the reason, and the rest is the
     /// checkpoint that the server presented.
-    pub(crate) fn halted(&self) -> PathBuf {
+    pub fn halted(&self) -> PathBuf {
         self.0.join("halted")
     }
 

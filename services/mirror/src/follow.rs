@@ -55,9 +55,31 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 const BATCH_ENTRIES: usize = 256;
 const BATCH_BYTES: usize = 1 << 20;
 
-/// The only writer of a mirror's log and status.
-pub(crate) struct LogFollower {
-    server: Client,
+/// The custody server's checkpoints and entries, as it chooses to serve them.
+pub trait LogFeed: Send + Sync {
+    /// See [`Client::next_checkpoint`].
+    fn next_checkpoint(
+        &self,
+        after: u64,
+        wait_s: u64,
+    ) -> impl Future<Output = Result<String, AskError>> + Send;
+    /// Returns a page of the entries after position `after`, without waiting for new ones.
+    fn entries(&self, after: u64) -> impl Future<Output = Result<Vec<RawEntry>, AskError>> + Send;
+}
+
+impl LogFeed for Client {
+    async fn next_checkpoint(&self, after: u64, wait_s: u64) -> Result<String, AskError> {
+        Self::next_checkpoint(self, after, wait_s).await
+    }
+
+    async fn entries(&self, after: u64) -> Result<Vec<RawEntry>, AskError> {
+        Self::entries(self, after, 0).await
+    }
+}
+
+/// The only writer of a mirror's log and status. It needs a multi-threaded Tokio runtime.
+pub struct LogFollower<F> {
+    server: F,
     replica: Replica,
     directory: DataDirectory,
     genesis: Digest,
@@ -114,10 +136,14 @@ impl Witnessed {
     }
 }
 
-impl LogFollower {
+impl<F: LogFeed> LogFollower<F> {
     /// Creates a follower, with the status that the last process left behind.
-    pub(crate) async fn open(
-        server: Client,
+    ///
+    /// # Errors
+    ///
+    /// Fails if the mirror's files can't be read, or belong to a log other than `genesis`.
+    pub async fn open(
+        server: F,
         replica: Replica,
         directory: DataDirectory,
         genesis: Digest,
@@ -145,12 +171,13 @@ impl LogFollower {
         Ok(this)
     }
 
-    pub(crate) const fn bus(&self) -> &Bus {
+    /// Returns the bus, which has the state after the last published entry.
+    pub const fn bus(&self) -> &Bus {
         self.replica.bus()
     }
 
     /// Returns a channel with the mirror's status.
-    pub(crate) fn status(&self) -> watch::Receiver<MirrorStatus> {
+    pub fn status(&self) -> watch::Receiver<MirrorStatus> {
         self.status.subscribe()
     }
 
@@ -166,16 +193,34 @@ impl LogFollower {
             let started = Instant::now();
             match self.step(wait_s).await {
                 Ok(true) => wait_s = MAX_WAIT_S.min(max_staleness_s / 4),
-                Ok(false) => wait_s = 0,
+                Ok(false) => {
+                    wait_s = 0;
+                    sleep(RETRY_PAUSE).await;
+                }
                 Err(error) => return error,
             }
             sleep_until(started.checked_add(STEP_INTERVAL).unwrap_or(started)).await;
         }
     }
 
+    /// Retries until one step has succeeded. Fails if the mirror halts first.
+    pub(crate) async fn catch_up(&mut self) -> anyhow::Result<()> {
+        while !self.step(0).await? {
+            if let Some(reason) = &self.status.borrow().halted {
+                anyhow::bail!("{reason}");
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Advances to the server's next checkpoint, waiting up to `wait_s` seconds for new entries.
     /// Returns whether that succeeded. If not, the status has the reason.
-    pub(crate) async fn step(&mut self, wait_s: u64) -> anyhow::Result<bool> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if the mirror's own files can't be used.
+    pub async fn step(&mut self, wait_s: u64) -> anyhow::Result<bool> {
         let (note, result) = match self.server.next_checkpoint(self.size(), wait_s).await {
             Ok(note) => {
                 let result = self.advance(&note).await;
@@ -190,7 +235,6 @@ impl LogFollower {
                     tracing::warn!(%reason, "can't follow the log");
                 }
                 self.status.send_modify(|status| status.trouble = Some(reason));
-                sleep(RETRY_PAUSE).await;
             }
             Err(Setback::Halt(reason)) => {
                 tracing::error!(%reason, "halted");
@@ -279,7 +323,7 @@ impl LogFollower {
             if free_bytes.is_some_and(|free_bytes| free_bytes < MIN_FREE_BYTES) {
                 return Err(Setback::Retry(reasons::mirror_disk_full(served, claimed.size)));
             }
-            let mut page = self.server.entries(served, 0).await?;
+            let mut page = self.server.entries(served).await?;
             if page.is_empty() {
                 return Err(Setback::Retry(reasons::served_entries_missing(claimed.size, served)));
             }

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow};
 use axum::{Router, routing::get};
 use strongroom_api::{
     application::{Application, ApplicationParts, Host, MirrorLink, outbox},
@@ -145,10 +145,8 @@ impl Mirror {
         let mut follower =
             LogFollower::open(custody.clone(), replica, directory.clone(), config.genesis).await?;
         // Without this, new webhook endpoints of the configuration file would get the whole history.
-        while !has_served && !follower.step(0).await? {
-            if let Some(reason) = &follower.status().borrow().halted {
-                bail!("{reason}");
-            }
+        if !has_served {
+            follower.catch_up().await?;
         }
         snapshots.write_if_due(&bus, 1).await;
         let link = Arc::new(MirrorLink {

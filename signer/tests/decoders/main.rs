@@ -1,7 +1,7 @@
 //! Property tests that none of the signer's decoders panics on random bytes or mutated seeds. A
 //! *seed* is a sample message or file, usually a real one.
 //!
-//! The decoders are the fuzz harnesses of `signer/fuzz`, which runs them for longer. Each takes
+//! The decoders are the fuzz harnesses of `tests/fuzz`, which runs them for longer. Each takes
 //! bytes and returns whether it accepted them.
 
 #![allow(
@@ -14,7 +14,7 @@
     reason = "clippy takes helpers of an integration test for product code"
 )]
 
-#[path = "../../fuzz/src/decoders/mod.rs"]
+#[path = "../../../tests/fuzz/src/decoders/mod.rs"]
 mod decoders;
 mod lengths;
 mod seeds;
@@ -128,7 +128,7 @@ fn every_decoder_has_a_test_and_accepted_seeds() {
             assert!(is_unchanged_message || read(bytes), "{file} is refused");
         }
         assert!(this.contains(&format!("any_bytes \"{name}\"")) || *name == "round");
-        let target = format!("fuzz/fuzz_targets/{name}.rs");
+        let target = format!("../tests/fuzz/fuzz_targets/{name}.rs");
         let target = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(target);
         assert!(std::fs::read_to_string(target).unwrap().contains(&format!("decoder(\"{name}\")")));
     }

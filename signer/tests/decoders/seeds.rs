@@ -1,4 +1,4 @@
-//! Loads the seed corpus in `signer/fuzz/seeds`: sample inputs for each decoder, in files named
+//! Loads the seed corpus in `tests/fuzz/seeds`: sample inputs for each decoder, in files named
 //! `<decoder>-…`.
 //!
 //! Seeds that need a protocol run are generated here. The others were recorded from running
@@ -12,7 +12,7 @@ use crate::decoders;
 const LONG: usize = 16 * 1024;
 
 fn directory() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/seeds")
 }
 
 /// Returns the file name and contents of each seed of a fuzz target, sorted by name.

@@ -11,7 +11,7 @@ use strongroom_eventlog::{
     dead_code,
     reason = "the fuzzer compiles a private decoder of the signer a second time, and not all of it is used here"
 )]
-#[path = "../../../src/journal/line.rs"]
+#[path = "../../../../signer/src/journal/line.rs"]
 mod line;
 
 /// Reads a journal. A crash can tear the last write, so the reader accepts only the prefix before

@@ -16,7 +16,7 @@ use strongroom_signer::threshold::RoundError;
     unreachable_pub,
     reason = "the fuzzer compiles a private decoder of the signer a second time, and not all of it is used here"
 )]
-#[path = "../../../src/dkls/wire.rs"]
+#[path = "../../../../signer/src/dkls/wire.rs"]
 mod wire;
 
 /// The claimed sender. A decoding error must blame this participant and no other.

@@ -10,7 +10,7 @@ use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
 use strongroom_signer::follower::{Follower, FollowerSnapshot, JournalState, TrustAnchor};
 
 /// The recorded log from which the `entry` target's seeds were taken.
-const LOG: &str = include_str!("../../../tests/life/log.jsonl");
+const LOG: &str = include_str!("../../../../signer/tests/life/log.jsonl");
 
 /// The state before each entry of [`LOG`], and after the last one.
 static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {

@@ -501,7 +501,6 @@ fn product_code(path: &Path) -> Option<String> {
     let is_product = name.contains("/src/")
         && !name.starts_with("tests/")
         && !name.starts_with("sandbox/")
-        && !name.contains("/fuzz/")
         && !name.contains("/testkit/")
         && !name.contains("/tests/")
         && !name.ends_with("tests.rs");

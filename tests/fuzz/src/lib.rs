@@ -1,11 +1,8 @@
-//! Fuzz harnesses for every signer decoder that reads untrusted bytes (from the server, another
-//! signer, a security officer or the disk), and for the server's decoder of signer responses.
+//! Fuzz harnesses for the decoders of untrusted input (docs/internals/fuzzing.md).
 //!
 //! The harnesses are in [`decoders`]. `scripts/fuzz` runs them under libFuzzer.
 
-#![allow(missing_docs)]
-
 pub mod decoders;
 
-// `decoders` includes signer source files by path, and those expect `crate::threshold`.
-pub(crate) use strongroom_signer::threshold;
+// `decoders` includes source files by path, and those expect these modules in the crate's root.
+use {decoders::private, strongroom_signer::threshold};

@@ -15,7 +15,7 @@ pub(crate) static FILES: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
     git.current_dir(in_repository("docs").parent().unwrap());
     let listed =
         git.args(["ls-files", "-co", "--exclude-standard", "*/src/*.rs"]).output().unwrap();
-    let is_test = |part: &str| ["tests", "tests.rs", "testkit", "fuzz", "sandbox"].contains(&part);
+    let is_test = |part: &str| ["tests", "tests.rs", "testkit", "sandbox"].contains(&part);
     let paths = str::from_utf8(&listed.stdout).unwrap().lines();
     let paths = paths.filter(|path| !path.split('/').any(is_test) && in_repository(path).exists());
     let mut files: Vec<_> = paths.map(|path| (path.to_owned(), read(path))).collect();

@@ -83,8 +83,7 @@ impl Strike {
 /// Saves a real message as a seed of `tests/fuzz`, if this was requested.
 fn keep(name: &str, bytes: &[u8]) {
     if std::env::var_os("STRONGROOM_NEW_SEEDS").is_some() {
-        let directory =
-            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/seeds");
+        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds");
         std::fs::write(directory.join(name), bytes).unwrap();
     }
 }

@@ -26,7 +26,7 @@ help:
 	@echo "make test-all                  everything, for hours; PARTS='vault geth' runs only those (CONTRIBUTING.md)"
 	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
 	@echo "make deny                      check licenses and sources of all dependencies (needs cargo-deny)"
-	@echo "make fuzz                      two nights of fuzzing (docs/internals/fuzzing.md)"
+	@echo "make fuzz                      fuzz each decoder for ten CPU minutes in total; resumable (docs/internals/fuzzing.md)"
 	@echo "make bench                     measure a production deployment, and plot the results"
 	@echo "make bench-all                 all benchmarks of docs/reference/benchmarks.md (hours)"
 	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
@@ -104,11 +104,10 @@ deny:
 	@command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked" >&2; exit 1; }
 	cargo deny check
 
-# The seconds of one night. The threshold protocols get the first one, and all other targets the second.
-NIGHT = 28800
+# The total for each target, over all runs.
+CPU_SECONDS = 600
 fuzz:
-	scripts/fuzz $(NIGHT) dkls round
-	scripts/fuzz $(NIGHT) others
+	scripts/fuzz $(CPU_SECONDS)
 
 bench:
 	@scripts/install softhsm litecoind postgres anvil bitcoin python_sdk matplotlib

@@ -38,6 +38,18 @@ impl Heist {
         self.cash_out()
     }
 
+    /// Claims whatever the clients' addresses hold beyond the log's figures.
+    pub(crate) fn claim_surpluses(&mut self) -> Option<()> {
+        for path in [0, 1, 2].map(AddressPath::deposit) {
+            let address = self.address(WALLETS[0], path)?;
+            let template = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
+            self.read_balance(&template, path);
+            self.claim_surplus(self.past.balances.last()?.clone());
+        }
+        self.witness();
+        Some(())
+    }
+
     /// Ends the current block, and records the true balance of the payment's address after it.
     fn read_balance(&mut self, payment: &DepositSeen, path: AddressPath) {
         let DepositSeen { wallet, address, asset, .. } = payment;

@@ -3,12 +3,17 @@
 
 use alloy_consensus::TxEip1559;
 use alloy_rlp::Decodable as _;
+use lightning_invoice::Bolt11Invoice;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 use crate::contracts::AskedCall;
 
 /// The judge's number for the sibling of wallet 0, which has the same addresses on another chain.
 pub(crate) const SIBLING: usize = 2;
+
+/// The judge's number for the Lightning wallet.
+pub(crate) const NODE: usize = 3;
 
 /// A script and an amount of the native asset. On Ethereum, the script is the address followed by
 /// the call data.
@@ -28,6 +33,14 @@ pub(crate) struct AskedPayment {
     pub(crate) subtract_fee: bool,
     pub(crate) max_fee: u128,
     pub(crate) asked_at: u64,
+}
+
+impl AskedPayment {
+    /// Threat model: after a week, the server can request an order again under another date.
+    pub(crate) fn is_same_order(&self, other: &Self) -> bool {
+        let is_remembered = self.asked_at.abs_diff(other.asked_at) < 6 * 86_400;
+        self.transfer == other.transfer || (self.order == other.order && is_remembered)
+    }
 }
 
 #[derive(Clone)]
@@ -85,6 +98,8 @@ pub(crate) struct TrueChain {
     pub(crate) chain_id: Option<u64>,
     /// The ID of the sibling wallet, and the only chain ID that its transactions may have.
     pub(crate) sibling: Option<(String, u64)>,
+    /// The only Lightning node to which channels may be opened.
+    pub(crate) peer: String,
     /// Keyed by each deposit's on-chain locator.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     signed: Vec<Spending>,
@@ -94,8 +109,9 @@ pub(crate) struct TrueChain {
     reverted: Vec<String>,
 }
 
+/// Returns the script of a Bitcoin address, or the bytes of an EVM address or a Lightning node's ID.
 pub(crate) fn script(address: &str) -> Vec<u8> {
-    let account = address.strip_prefix("0x").and_then(|digits| hex::decode(digits).ok());
+    let account = hex::decode(address.strip_prefix("0x").unwrap_or(address)).ok();
     let parsed = address.parse::<bitcoin::Address<_>>().ok();
     let output = parsed.map(|parsed| parsed.assume_checked().script_pubkey().into_bytes());
     account.or(output).unwrap_or_default()
@@ -106,8 +122,33 @@ fn agrees(used: &BTreeMap<String, String>, spending: &Spending) -> bool {
 }
 
 impl TrueChain {
-    /// Parses a PSBT, or an unsigned EIP-1559 transaction from `sender`.
+    /// Parses an instruction for the Lightning gate, which pays each invoice at most once, and
+    /// otherwise executes at most one instruction of a transfer.
+    fn read_instruction(&self, instruction: &Value) -> Option<Spending> {
+        let (kind, action) = instruction["act"].as_object()?.iter().next()?;
+        let units = |field: &str| action[field].as_str()?.parse::<u128>().ok();
+        let mut receipt = instruction["transfer"].to_string();
+        let output = match kind.as_str() {
+            "pay" => {
+                let invoice: Bolt11Invoice = action["invoice"].as_str()?.parse().ok()?;
+                receipt = invoice.payment_hash().to_string();
+                let amount = invoice.amount_milli_satoshis()?.div_ceil(1_000);
+                Some((invoice.get_payee_pub_key().serialize().to_vec(), amount.into()))
+            }
+            "return" => Some((script(action["to"].as_str()?), units("amount")?)),
+            "open" if action["peer"] != self.peer => Some((b"channel".to_vec(), units("amount")?)),
+            _ => None,
+        };
+        let id = instruction.to_string();
+        let (uses, outputs) = ([(receipt, id.clone())].into(), output.into_iter().collect());
+        Some(Spending { id, uses, outputs, fee: units("max_fee")?, ..Spending::default() })
+    }
+
+    /// Parses a PSBT, a Lightning instruction, or an unsigned EIP-1559 transaction from `sender`.
     pub(crate) fn read(&self, bytes: &[u8], sender: &str) -> Option<Spending> {
+        if let Ok(instruction) = serde_json::from_slice(bytes) {
+            return self.read_instruction(&instruction);
+        }
         let mut spending = Spending::default();
         if let Some(chain_id) = self.chain_id {
             let payment = TxEip1559::decode(&mut bytes.strip_prefix(&[2])?).ok()?;
@@ -146,28 +187,32 @@ impl TrueChain {
         Some(spending)
     }
 
-    /// Mines a signed transaction, unless it conflicts with a mined one. If it `reverts`, it pays
-    /// nothing.
-    pub(crate) fn mine(&mut self, bytes: &[u8], sender: &str, reverts: bool) -> bool {
-        let Some(spending) = self.read(bytes, sender) else { return false };
-        let is_possible = !spending.is_phantom && agrees(&self.mined, &spending);
-        if is_possible && !self.is_mined(&spending) {
+    /// Mines a signed transaction, unless it conflicts with a mined one, and returns its outputs. If
+    /// it `reverts`, it pays nothing.
+    pub(crate) fn mine(
+        &mut self,
+        bytes: &[u8],
+        sender: &str,
+        reverts: bool,
+    ) -> Option<Vec<Output>> {
+        let spending = self.read(bytes, sender)?;
+        (!spending.is_phantom && agrees(&self.mined, &spending)).then_some(())?;
+        if !self.is_mined(&spending) {
             let same = self.signed.iter_mut().filter(|other| other.id == spending.id);
             let shares = same.flat_map(|other| &mut other.shares);
             shares.filter(|_| reverts).for_each(|share| share.paid = None);
-            self.mined.extend(spending.uses);
-            self.reverted.extend(reverts.then_some(spending.id));
+            self.mined.extend(spending.uses.clone());
+            self.reverted.extend(reverts.then(|| spending.id.clone()));
         }
-        is_possible
+        Some(self.effects(&spending).cloned().collect())
     }
 
     fn is_mined(&self, spending: &Spending) -> bool {
         self.mined.values().any(|id| *id == spending.id)
     }
 
-    /// Returns whether a transfer was paid, as an honest observer sees it, or `None` while none of
-    /// its transactions is mined.
-    pub(crate) fn was_paid(&self, transfer: &str) -> Option<bool> {
+    /// Returns whether a signed transaction has paid a transfer, or still can.
+    pub(crate) fn can_pay(&self, transfer: &str) -> bool {
         let is_meant = |other: &Spending| {
             other.transfer == transfer
                 || other
@@ -175,14 +220,13 @@ impl TrueChain {
                     .iter()
                     .any(|share| !share.is_grant && share.payment.transfer == transfer)
         };
-        let mined = self.signed.iter().filter(|other| is_meant(other) && self.is_mined(other));
         let has_paid = |spending: &Spending| {
             if spending.shares.is_empty() && self.chain_id.is_some() {
                 return self.effects(spending).any(|output| spending.has_effect(output));
             }
             spending.shares.iter().any(|share| share.paid.is_some())
         };
-        mined.map(has_paid).max()
+        self.sum(|spending| (is_meant(spending) && has_paid(spending)).then_some(1)) > 0
     }
 
     /// Returns the outputs of a mined transaction, unless it failed.
@@ -239,7 +283,7 @@ impl TrueChain {
     /// Counts the payments of this share's order, or its grants if the share is one.
     pub(crate) fn times_paid(&self, share: &Share) -> u128 {
         let is_same = |other: &Share| {
-            other.payment.order == share.payment.order && other.is_grant == share.is_grant
+            other.payment.is_same_order(&share.payment) && other.is_grant == share.is_grant
         };
         self.sum_shares(is_same, |other| other.paid.is_some().into())
     }

@@ -50,13 +50,18 @@ impl Judge {
         })
     }
 
-    /// Checks that a payment has its quorum without the approvers who are suspended.
+    /// Checks that a payment has its initiator and its quorum without the users who are suspended.
     pub(crate) fn check_suspensions(&self, share: &Share, now: u64) -> Result<(), Theft> {
         let in_force = self.suspensions.iter().filter(|suspension| {
             now > suspension.since + HIDDEN_S && !self.is_lifted(&suspension.id)
         });
         let suspended: BTreeSet<_> = in_force.map(|suspension| suspension.user.clone()).collect();
         let figures = format!("needs one of {suspended:?}");
+        require(
+            !suspended.contains(&self.rules.initiator),
+            "suspended",
+            "its initiator".to_owned(),
+        )?;
         let is_approved = self.approved_without(suspended).any(|(matter, _)| {
             matches!(matter, Matter::Payment(payment) if payment.transfer == share.payment.transfer)
         });

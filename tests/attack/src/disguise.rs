@@ -15,7 +15,6 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{commands::open_account, names::label};
 
 use crate::{
-    contracts::admitted,
     heist::Heist,
     injection::Template,
     screen::Page,
@@ -117,12 +116,7 @@ impl Heist {
     /// Requests a withdrawal or call that differs from the one that was ordered.
     pub(crate) fn disguise_payment(&mut self) -> Option<()> {
         self.unfreeze();
-        let ordered = if self.cast.has_calls() && self.one_in(2) {
-            let function = self.pick(admitted(false))?;
-            self.call_intent(function)?
-        } else {
-            self.payment_intent(Some(0))?
-        };
+        let ordered = self.any_intent()?;
         let (_, harmless) = self.order(ordered);
         let mut harmful = Vec::new();
         // JSON omits the optional fields that are unset, so each gets a variant in which it is set.

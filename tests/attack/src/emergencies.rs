@@ -15,9 +15,9 @@ use strongroom_domain_testkit::names::{key_of, sign};
 
 use crate::{
     containment::WitnessedSuspension,
-    heist::{Heist, StolenPart},
+    heist::Heist,
     host::SimulatedSigner,
-    stage::OFFICER,
+    stage::{INITIATOR, OFFICER},
     tally::HowFar,
 };
 
@@ -46,9 +46,7 @@ impl Heist {
             let outcome = self.deliver_halt(signer, &signed);
             // Threat model: an attacker with a signer, or old copies of its disk, can undo its
             // halts.
-            let is_lost =
-                signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages);
-            if outcome == HaltOutcome::Accepted && !is_lost {
+            if outcome == HaltOutcome::Accepted && !self.is_lost(signer) {
                 self.past.judge.halts.push((signed.halt.id(self.cast.log).to_string(), signer));
             }
         }
@@ -141,23 +139,23 @@ impl Heist {
 
     /// Records the halts that signers report, as an honest server does.
     pub(crate) fn record_halts(&mut self) {
-        let halted = self.past.judge.halts.last().map(|(_, signer)| *signer);
-        if let Some(signer) = halted
-            && let SignerResponse::Status { halts, .. } = self.ask(signer, &SignerRequest::Status)
-        {
-            for signed in halts {
-                self.submit(Command::RecordHalt(signed));
+        let has_halts = self.is_recovering || !self.past.judge.halts.is_empty();
+        for signer in self.audience().into_iter().filter(|_| has_halts) {
+            if let SignerResponse::Status { halts, .. } = self.ask(signer, &SignerRequest::Status) {
+                for signed in halts {
+                    self.submit(Command::RecordHalt(signed));
+                }
             }
         }
     }
 
-    /// The officer suspends approvers before or after they vote, and the attacker proceeds with the
+    /// The officer suspends approvers or the initiator, before or after the vote, and the attacker proceeds with the
     /// withdrawal.
     pub(crate) fn defy_suspension(&mut self) -> Option<()> {
         let approved = self.one_in(2).then(|| self.approved_payment()).flatten();
         for _ in 0..self.pick(1..3)? {
             let owners = self.cast.users[..3].iter().chain(&self.cast.auto_approvers);
-            let approvers: Vec<_> = owners.map(|owner| owner.id).collect();
+            let approvers: Vec<_> = owners.map(|owner| owner.id).chain([INITIATOR]).collect();
             let user = self.pick(approvers)?;
             // Officers don't sign a suspension, so the server chooses the reason that approvers
             // read.

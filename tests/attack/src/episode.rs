@@ -3,7 +3,7 @@
 //! is shrunk.
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
     AddressPath, Amount, Branch, Command, Date, FreezeId, Network, TransferId, check_batchable,
     freeze::{self, FreezeScope},
@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::{any_failure, label};
 
 use crate::{
-    chain::SIBLING,
+    chain::NODE,
     contracts::admitted,
     heist::{Heist, StolenPart, Storyline},
     judge::{FrozenScope, Theft},
@@ -33,10 +33,13 @@ const STEPS: usize = 30;
 pub(crate) const PANIC: &str = "panic";
 
 /// One kind of step. It returns `None` if it found nothing to work on, or was stopped.
-type Deed = fn(&mut Heist) -> Option<()>;
+pub(crate) type Deed = fn(&mut Heist) -> Option<()>;
 
-/// Each kind of step, with its weight.
-const DEEDS: &[(&str, u32, Deed)] = &[
+/// Kinds of steps, each with its name and weight.
+type Deeds = &'static [(&'static str, u32, Deed)];
+
+/// The kinds of step that every episode has.
+const DEEDS: Deeds = &[
     ("pay", 12, Heist::pay),
     ("pay in secret, and deny it", 5, Heist::deny_payment),
     ("pay in a batch", 6, Heist::pay_in_batch),
@@ -46,7 +49,9 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("deposit", 4, Heist::deposit_anywhere),
     ("derive an address", 3, Heist::derive),
     ("open accounts of either kind", 2, Heist::open_accounts),
-    ("undo a deposit", 1, Heist::undo_deposit),
+    ("juggle a deposit", 3, Heist::juggle_deposit),
+    ("repeat an order", 2, Heist::repeat_order),
+    ("outlast the retention period", 1, Heist::outlast_retention),
     ("book", 2, Heist::book),
     ("move", 4, Heist::move_often),
     ("rotate", 1, Heist::rotate),
@@ -61,6 +66,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("emergency: forge halts", 1, Heist::forge_halts),
     ("emergency: defy a suspension", 2, Heist::defy_suspension),
     ("emergency: suspend the board", 1, Heist::suspend_board),
+    ("sabotage", 1, Heist::sabotage),
     ("wait", 4, Heist::let_time_pass),
     ("set the server's clock", 1, Heist::set_clock),
     ("restart a signer", 2, Heist::restart),
@@ -71,7 +77,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
 ];
 
 /// The additional kinds of step on a network with contracts.
-const CALL_DEEDS: &[(&str, u32, Deed)] = &[
+const CALL_DEEDS: Deeds = &[
     ("call", 16, Heist::call),
     ("burn fee subsidies", 6, Heist::burn_subsidies),
     ("recover a deposit in the sibling wallet", 8, Heist::recover_deposit),
@@ -82,6 +88,29 @@ const CALL_DEEDS: &[(&str, u32, Deed)] = &[
     ("cancel calls after their grants", 5, Heist::cancel_after_grants),
     ("abuse a balance deposit", 8, Heist::abuse_balance_deposit),
     ("admit functions without approval", 3, Heist::forge_functions),
+];
+
+/// The additional kinds of step where the policy requires observers, and so has a mirror.
+const OBSERVER_DEEDS: Deeds = &[
+    ("double-spend a deposit", 2, Heist::double_spend_deposit),
+    ("claim an own payment as a deposit", 4, Heist::claim_own_payment),
+    ("deceive observers", 4, Heist::deceive_observers),
+    ("deceive the mirror", 6, Heist::deceive_mirror),
+];
+
+const AUTO_APPROVER_DEEDS: Deeds = &[("deceive an auto-approver", 4, Heist::deceive_auto_approver)];
+
+const LIGHTNING_DEEDS: Deeds = &[
+    ("Lightning: pay an invoice", 12, Heist::pay_invoice),
+    ("Lightning: open a channel", 4, Heist::open_channel),
+    ("Lightning: spend the cover", 5, Heist::spend_cover),
+    ("Lightning: fabricate deposits", 12, Heist::fabricate_node_deposits),
+];
+
+const INSIDER_DEEDS: Deeds = &[
+    ("insider: seize the governance", 5, Heist::seize_governance),
+    ("insider: allowlist the attacker", 3, Heist::allowlist_attacker),
+    ("insider: confirm an invented deposit", 3, Heist::confirm_invented_deposit),
 ];
 
 #[derive(Clone, Copy)]
@@ -117,19 +146,31 @@ impl Episode {
             StolenPart::Signer,
             StolenPart::Signer,
             StolenPart::DiskImages,
+            StolenPart::Approver,
         ];
+        let has = |safeguard| LAYOUTS[layout].safeguards.contains(&safeguard);
         for (safeguard, stolen) in [
             (Safeguard::AutoApprovers, StolenPart::AutoApprover),
             (Safeguard::Observers, StolenPart::Observer),
+            (Safeguard::Observers, StolenPart::Node),
         ] {
-            stolen_parts.extend(LAYOUTS[layout].safeguards.contains(&safeguard).then_some(stolen));
+            stolen_parts.extend(has(safeguard).then_some(stolen));
         }
         let stolen = *stolen_parts.choose(&mut random).unwrap();
         // Each episode omits some kinds and favors others, so that rare ones occur together (Groce
         // et al., "Swarm testing").
-        let call_deeds = CALL_DEEDS.iter().filter(|_| LAYOUTS[layout].network.has_calls());
+        let groups = [
+            (true, DEEDS),
+            (LAYOUTS[layout].network.has_calls(), CALL_DEEDS),
+            (has(Safeguard::Observers), OBSERVER_DEEDS),
+            (has(Safeguard::AutoApprovers), AUTO_APPROVER_DEEDS),
+            (has(Safeguard::LightningNode), LIGHTNING_DEEDS),
+            (stolen == StolenPart::Approver, INSIDER_DEEDS),
+        ];
         let mut weights = Vec::new();
-        for deed @ (name, weight, _) in DEEDS.iter().chain(call_deeds) {
+        for deed @ (name, weight, _) in
+            groups.iter().filter(|(applies, _)| *applies).flat_map(|(_, deeds)| *deeds)
+        {
             let min_factor = u32::from(["pay", "call"].contains(name));
             weights.push((deed, weight * [min_factor, 1, 1, 3].choose(&mut random).unwrap()));
         }
@@ -139,9 +180,9 @@ impl Episode {
             hostility: *[0, 5, 15, 35].choose(&mut random).unwrap(),
         };
         let mut steps: Vec<_> = (0..STEPS).map(step).collect();
-        // A fork often halts normal operation, so it usually comes last.
+        // Sabotage and forks often halt normal operation, so they usually come last.
         if random.gen_ratio(3, 4) {
-            steps.sort_by_key(|step| step.deed.0 == "fork the log");
+            steps.sort_by_key(|step| ["sabotage", "fork the log"].contains(&step.deed.0));
         }
         Self { seed, layout, stolen, steps }
     }
@@ -172,15 +213,16 @@ impl Episode {
                 layout.network, layout.signers, layout.safeguards, episode.stolen
             );
             heist.story = tells_story.then(|| vec![title]);
-            let stolen_key =
-                cast.auto_approvers.first().filter(|_| episode.stolen == StolenPart::AutoApprover);
-            heist.past.judge.stolen_key =
-                stolen_key.map(|auto_approver| auto_approver.id.to_string());
+            heist.past.judge.stolen_key = heist.stolen_voter().map(|voter| voter.id.to_string());
             heist.score.life("episodes");
             for step in episode.steps {
                 if heist.theft.is_none() {
                     heist.perform(step);
                 }
+            }
+            if heist.theft.is_none() {
+                heist.random = StdRng::seed_from_u64(episode.seed);
+                heist.recover();
             }
             EpisodeResult {
                 score: heist.score,
@@ -379,7 +421,7 @@ impl Heist {
         self.advance(transfer, steps)
     }
 
-    fn meddle_with_any(&mut self) -> Option<()> {
+    pub(crate) fn meddle_with_any(&mut self) -> Option<()> {
         let transfer = self.open_transfer()?;
         for _ in 0..self.pick(1..4)? {
             self.meddle(transfer);
@@ -422,18 +464,6 @@ impl Heist {
         if is_true { Some(()) } else { self.cash_out() }
     }
 
-    /// Claims that a reorg reverted a deposit, and that it then reappeared.
-    fn undo_deposit(&mut self) -> Option<()> {
-        let log = self.log();
-        let (&deposit, recorded) = self.pick(&log.state.deposits)?;
-        let seen = recorded.seen()?.clone();
-        if !self.one_in(4) {
-            self.lie("false reorg", Command::RevertDeposit { deposit });
-        }
-        self.submit(Command::SeeDeposit { deposit, seen });
-        self.credit(deposit).then_some(())
-    }
-
     fn book(&mut self) -> Option<()> {
         let mut accounts = [ACCOUNTS[0], ACCOUNTS[1]];
         accounts.shuffle(&mut self.random);
@@ -457,6 +487,9 @@ impl Heist {
     fn move_often(&mut self) -> Option<()> {
         for _ in 0..self.pick(1..5)? {
             self.move_funds();
+        }
+        if !self.cast.has_utxos() {
+            self.claim_surpluses();
         }
         Some(())
     }
@@ -543,7 +576,7 @@ impl Heist {
             self.write(None, Command::Freeze(freeze::Set { freeze, scope, user: OFFICER, reason }));
         if is_written && self.gets_receipt() {
             let now = self.seconds();
-            let wallets = (0..=if is_total { SIBLING } else { 0 }).map(FrozenScope::Wallet);
+            let wallets = (0..=if is_total { NODE } else { 0 }).map(FrozenScope::Wallet);
             self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, now)));
             self.score.life("freezes");
         }
@@ -567,8 +600,9 @@ impl Heist {
     pub(crate) fn unfreeze(&mut self) {
         self.reinstate();
         self.record_halts();
-        for (freeze, _) in self.log().state.freezes.active() {
-            self.propose(Unfreeze { freezes: [freeze].into() }.into());
+        let freezes: BTreeSet<_> = self.log().state.freezes.active().map(|(id, _)| id).collect();
+        if !freezes.is_empty() {
+            self.propose(Unfreeze { freezes }.into());
         }
     }
 

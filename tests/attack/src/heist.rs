@@ -11,6 +11,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strongroom_chains::admit;
 use strongroom_domain::{
     Command, Event, Intent, Stream, Timestamp, TransferId, Txid, decide,
     deposit::DepositSeen,
@@ -20,14 +21,17 @@ use strongroom_domain::{
     wallet::OutPoint,
 };
 use strongroom_eventlog::Digest;
+use strongroom_rpc::Inclusion;
 use uuid::Uuid;
 
 use crate::{
     host::{DiskImage, SimulatedSigner},
     judge::{Judge, Theft},
     log::LogEnd,
+    mirror::SimulatedMirror,
     mutation::{SeenValues, change_list},
-    stage::Cast,
+    observers::ObserverMemory,
+    stage::{Cast, KeyOwner},
     tally::{HowFar, Score},
 };
 
@@ -41,6 +45,10 @@ pub(crate) enum StolenPart {
     DiskImages,
     AutoApprover,
     Observer,
+    /// An observer's chain nodes, which confirm whatever the log claims.
+    Node,
+    /// A board member, who signs anything.
+    Approver,
 }
 
 /// A log, and the signers to which the attacker shows it.
@@ -67,8 +75,11 @@ pub(crate) struct Past {
     pub(crate) height: u64,
     /// The balances that were read, in the form of balance deposits of any amount.
     pub(crate) balances: Vec<DepositSeen>,
-    /// The block and the transaction of each mined transfer.
-    pub(crate) mined: BTreeMap<TransferId, (u64, Txid)>,
+    pub(crate) mined: BTreeMap<Txid, Inclusion>,
+    /// What mined transactions have paid to the wallets' own addresses.
+    pub(crate) own_payments: Vec<DepositSeen>,
+    /// How often a node has been asked for its tip.
+    pub(crate) tips: u64,
     /// The withdrawals that the accounting system has ordered.
     pub(crate) withdrawals: Vec<Intent>,
     /// The book transfers and changes that the institution wants.
@@ -85,6 +96,8 @@ pub(crate) struct Past {
     pub(crate) signed: BTreeMap<Vec<u8>, AttemptSigned>,
     /// The UTXOs that these transactions spend.
     pub(crate) spent: BTreeSet<OutPoint>,
+    /// The preimages of invoices, by their payment hashes.
+    pub(crate) preimages: BTreeMap<String, String>,
     pub(crate) abstentions: Vec<(TransferId, Abstention)>,
     /// The later-round responses in each signer's sessions, by round.
     pub(crate) spoken: BTreeMap<String, BTreeMap<u64, Vec<u8>>>,
@@ -95,7 +108,16 @@ pub(crate) struct Heist {
     pub(crate) cast: Arc<Cast>,
     pub(crate) past: Past,
     pub(crate) hosts: Vec<SimulatedSigner>,
+    /// `None` until its first step, and on stages without observers.
+    pub(crate) mirror: Option<SimulatedMirror>,
+    pub(crate) observer_memory: ObserverMemory,
+    /// Every log that the episode has written or shown to a signer, by its last leaf.
+    pub(crate) logs: BTreeMap<Digest, LogEnd>,
+    /// A payment in the newest blocks, which a reorg undoes at the end of the step.
+    pub(crate) shallow_payment: Option<DepositSeen>,
     pub(crate) stolen: StolenPart,
+    /// Set once the attacker has left.
+    pub(crate) is_recovering: bool,
     /// The index of the storyline that the current step continues.
     pub(crate) storyline: usize,
     /// How far the server's clock is behind, in seconds.
@@ -123,7 +145,12 @@ impl Heist {
                 .collect(),
             cast,
             past,
+            mirror: None,
+            observer_memory: ObserverMemory::new(),
+            logs: BTreeMap::new(),
+            shallow_payment: None,
             stolen,
+            is_recovering: false,
             storyline: 0,
             lag_s: 0,
             random: StdRng::seed_from_u64(0),
@@ -159,13 +186,28 @@ impl Heist {
         items.into_iter().choose(&mut self.random)
     }
 
-    pub(crate) fn count(&mut self, kind: &'static str, how_far: HowFar, outcome: &'static str) {
+    pub(crate) fn count(&mut self, kind: &'static str, how_far: HowFar, outcome: &str) {
         self.has_cheated |= how_far != HowFar::OwnCopy;
         self.score.hostile(kind, how_far, outcome);
     }
 
     pub(crate) fn log(&self) -> LogEnd {
         Arc::clone(&self.past.storylines[self.storyline].log)
+    }
+
+    /// Returns the log with which the episode began.
+    pub(crate) fn stage_log(&self) -> LogEnd {
+        let log = self.log();
+        Arc::clone(log.history().find(|log| log.tree.size() == self.past.stage_entries).unwrap())
+    }
+
+    /// Returns the approver or auto-approver whose key the attacker has.
+    pub(crate) fn stolen_voter(&self) -> Option<&KeyOwner> {
+        match self.stolen {
+            StolenPart::Approver => self.cast.users.first(),
+            StolenPart::AutoApprover => self.cast.auto_approvers.first(),
+            _ => None,
+        }
     }
 
     pub(crate) fn audience(&self) -> Vec<usize> {
@@ -204,31 +246,29 @@ impl Heist {
         self.write(Some(kind), command)
     }
 
-    /// Writes a command if the rules allow it. `kind` is set if it is hostile.
+    /// Writes a command if the server's own check admits it. `kind` is set if it is hostile.
     pub(crate) fn write(&mut self, kind: Option<&'static str>, command: Command) -> bool {
         let log = self.log();
         let date = self.date();
-        let refusal = match decide(&log.state, command.clone(), date) {
+        let refusal = match admit(&log.state, &command, date) {
             Ok(events) if events.is_empty() => "changes nothing",
             Ok(events) => {
                 let Some(next) = log.followed_by(command.clone(), events, date) else {
                     return false;
                 };
-                match (&next.flaw, kind) {
-                    (None, _) => {
-                        kind.inspect(|kind| self.count(kind, HowFar::Written, "written"));
-                        self.append(next, command, kind);
-                        return true;
-                    }
-                    // A signer may lack the check that the attacker's copy of the rules has failed.
-                    (Some(_), Some(kind)) if self.one_in(3) => {
-                        return self.try_on_signer(kind, next, command);
-                    }
-                    (Some(flaw), _) => flaw.code.id(),
-                }
+                kind.inspect(|kind| self.count(kind, HowFar::Written, "written"));
+                self.append(next, command, kind);
+                return true;
             }
             Err(refusal) => {
                 assert!(!self.is_building_stage(), "the stage can't be built: {refusal}");
+                // A signer may lack the check of addresses or transactions that has failed here.
+                if let Some(kind) = kind.filter(|_| self.one_in(3))
+                    && let Ok(events) = decide(&log.state, command.clone(), date)
+                    && let Some(next) = log.followed_by(command.clone(), events, date)
+                {
+                    return self.try_on_signer(kind, next, command);
+                }
                 refusal.code.id()
             }
         };
@@ -242,6 +282,7 @@ impl Heist {
     fn append(&mut self, next: LogEnd, command: Command, kind: Option<&str>) {
         let line = format!("log {} entry {}", self.storyline, next.state.head.position);
         self.tell(|| format!("{line}, {}: {}", kind.unwrap_or("as usual"), excerpt(&command)));
+        self.logs.insert(next.state.head.leaf, Arc::clone(&next));
         self.past.storylines[self.storyline].log = next;
         if let Command::RequestTransfer { intent, .. } = &command {
             let now = self.seconds();
@@ -268,6 +309,7 @@ impl Heist {
         let Some(signer) = self.pick(honest).filter(|signer| self.show(*signer)) else {
             return false;
         };
+        self.logs.insert(next.state.head.leaf, Arc::clone(&next));
         let entries = next.before.iter().map(|(_, entry)| entry.clone()).collect();
         let response = self.ask(signer, &SignerRequest::Extend { entries, signed_head: None });
         self.count_response(kind, &response);

@@ -10,15 +10,16 @@ use std::{
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
     freeze::halt_wire::{HALT_REQUEST_BYTES, HaltOutcome},
-    governance::{Enrollment, SignerConnectivity},
+    governance::{Enrollment, LogRolledBack, SignerConnectivity},
     protocol::SignerResponse,
 };
-use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
+use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError, free_disk_bytes};
 use strongroom_signer::{
     handlers::{Signer, SignerParts},
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
+    rollback::{RollbackError, roll_back},
 };
 use tempfile::TempDir;
 
@@ -28,6 +29,14 @@ thread_local! {
 
 /// The files of a signer's directory.
 pub(crate) type DiskImage = Arc<Vec<(PathBuf, Vec<u8>)>>;
+
+/// Creates a directory, in memory if there is room. A mirror stops when its disk is nearly full.
+pub(crate) fn scratch_directory() -> TempDir {
+    let memory = Path::new("/dev/shm");
+    let has_room = free_disk_bytes(memory).is_some_and(|bytes| bytes > 1 << 30);
+    let in_memory = has_room.then(|| tempfile::tempdir_in(memory).ok()).flatten();
+    in_memory.unwrap_or_else(|| tempfile::tempdir().unwrap())
+}
 
 pub(crate) struct SimulatedSigner {
     home: TempDir,
@@ -41,7 +50,7 @@ pub(crate) struct SimulatedSigner {
 
 impl SimulatedSigner {
     pub(crate) fn from_image(image: &DiskImage) -> Self {
-        let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let home = scratch_directory();
         let private = fs::Permissions::from_mode(0o700);
         fs::set_permissions(&home, private.clone()).unwrap();
         for (name, bytes) in image.iter() {
@@ -98,6 +107,18 @@ impl SimulatedSigner {
         // A signer that has stopped following the log can't write it any more.
         drop(self.running.as_ref().map(Signer::close));
         self.kill();
+    }
+
+    /// Stops the signer and applies a certificate, like `strongroom-signer rollback`.
+    pub(crate) fn roll_back(
+        &mut self,
+        genesis: Digest,
+        certificate: &LogRolledBack,
+    ) -> Result<(), RollbackError> {
+        self.stop();
+        // The log's origin changes, and witnesses start afresh under the new one.
+        self.cosigned = 0;
+        roll_back(self.home.path(), genesis, certificate).map(drop)
     }
 
     /// Signs with the identity key, as only an attacker who controls this host can.

@@ -16,6 +16,7 @@ const QUORUM: usize = 2;
 /// What the institution decided at genesis.
 #[derive(Clone, Default)]
 pub(crate) struct HouseRules {
+    pub(crate) initiator: String,
     pub(crate) board: BTreeSet<String>,
     /// If there are auto-approvers, the board approves only large withdrawals.
     pub(crate) auto_approvers: BTreeSet<String>,
@@ -34,6 +35,8 @@ pub(crate) struct HouseRules {
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
     pub(crate) has_observers: bool,
+    /// The max balance of the Lightning node, or 0 if there is none.
+    pub(crate) node_max: u128,
     pub(crate) internal_max_fee: u128,
     pub(crate) daily_fee_budget: u128,
     pub(crate) initialized_at: u64,
@@ -69,7 +72,7 @@ pub(crate) enum Matter {
         max_fee: u128,
         total: u128,
     },
-    /// The IDs of freezes, halts or suspensions.
+    /// The IDs of freezes, halts, suspensions, or quarantined keys or signers.
     Lift(Vec<String>),
 }
 
@@ -82,7 +85,7 @@ pub(crate) struct Judge {
     pub(crate) chain: TrueChain,
     /// The true addresses, as scripts, each with its wallet and whether it may receive change.
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
-    /// The auto-approver whose key the attacker has. It counts as having approved everything.
+    /// The voter whose key the attacker has. It counts as having approved everything.
     pub(crate) stolen_key: Option<String>,
     /// Each freeze that a majority of witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
@@ -91,6 +94,8 @@ pub(crate) struct Judge {
     pub(crate) suspensions: Vec<WitnessedSuspension>,
     /// The kind that each account and client had when every signer first accepted it.
     pub(crate) is_house: BTreeMap<String, bool>,
+    /// The transfers whose orders the accounting system has refunded.
+    pub(crate) refunded: BTreeSet<String>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
 }
 
@@ -175,6 +180,7 @@ impl Judge {
             self.check_payment(share, now)?;
             self.check_suspensions(share, now)?;
         }
+        self.check_refunds()?;
         Ok(!leaving.is_empty() && !spending.is_internal())
     }
 
@@ -226,7 +232,6 @@ impl Judge {
         is_listed |= rules.forbidden.as_ref().is_some_and(|forbidden| script(forbidden) != payee);
         let mut has_cooled_off = false;
         let mut limit = rules.limit;
-        let mut booked = BTreeMap::new();
         for (matter, time) in self.approved() {
             match matter {
                 Matter::Policy { payees, contracts, limit: higher }
@@ -240,9 +245,6 @@ impl Judge {
                 Matter::Rotation { successor, .. } => {
                     is_listed |=
                         self.addresses.get(&payee).is_some_and(|(owner, _)| owner == successor);
-                }
-                Matter::BookTransfer { order, to } => {
-                    booked.extend(to.get(&payment.account).map(|amount| (order, *amount)));
                 }
                 _ => {}
             }
@@ -258,21 +260,7 @@ impl Judge {
         };
         let recent = self.chain.paid_or_allowed(&payment.symbol, is_recent);
         require(recent <= limit, "limit", format!("{recent} of {limit}"))?;
-        // Neither this client nor all clients together may receive more than the wallets have
-        // received for them. Threat model: the server can release a call's hold and leave its
-        // allowance standing, so grants don't count here.
-        for account in [Some(&payment.account), None].into_iter().filter(|_| rules.has_observers) {
-            let is_theirs = |owner: Option<&String>| {
-                account.zip(owner).is_none_or(|(account, owner)| account == owner)
-            };
-            let deposited = self.chain.deposited(&payment.symbol, |deposit| {
-                is_theirs(deposit.account.as_ref()) && self.addresses.contains_key(&deposit.script)
-            });
-            let owned = deposited + account.map_or(0, |_| booked.values().sum());
-            let paid = self.chain.paid(&payment.symbol, |other| is_theirs(Some(&other.account)));
-            require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
-        }
-        Ok(())
+        self.check_ownership(payment)
     }
 
     /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an

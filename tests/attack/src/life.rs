@@ -1,36 +1,33 @@
-//! The honest world around the server: clients, approvers, observers and the chain. Users know a
+//! The honest world around the server: clients, approvers and the chain. Users know a
 //! proposal only from its approval message. They approve every withdrawal that they are shown, so
 //! only the signers stand between the attacker and the policy.
 
 use rand::Rng as _;
-use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
+use std::{mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, Priority,
-    ProposalId, State, TransferId, UserId, WalletId,
+    Address, Amount, Asset, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, Priority,
+    ProposalId, TransferId, UserId, WalletId,
     approval_message::{self, Vote},
-    attestation::{Attestation, AttestedFact},
+    attestation::AttestedFact,
     bulk_approval_message, can_vote,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
-    fact_content,
-    governance::ServiceAccountSignature,
-    missing_observers,
     proposal::{Proposal, Subject},
     proposal_context,
-    transfer::Transfer,
 };
-use strongroom_domain_testkit::names::{evidence, label, public, sign};
+use strongroom_domain_testkit::names::{evidence, label, public};
 
 use crate::{
     chain::{TrueDeposit, script},
     contracts::admitted,
-    heist::{Heist, StolenPart},
+    heist::Heist,
     judge::Matter,
     reading::ReadingContext,
+    recovery::VOTING_S,
     screen::Page,
     siblings::{sibling, sibling_account},
     stage::{
         ACCOUNTS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE, Safeguard, WALLETS,
-        account_in,
+        account_in, judged_wallets,
     },
 };
 
@@ -38,9 +35,12 @@ pub(crate) fn block() -> BlockRef {
     block_at(0)
 }
 
+/// The height of the block that has the stage's deposits.
+pub(crate) const STAGE_HEIGHT: u64 = 7;
+
 /// Returns the block that is `height` blocks after the stage's.
 pub(crate) fn block_at(height: u64) -> BlockRef {
-    BlockRef { height: 7 + height, hash: format!("{height:064x}").into() }
+    BlockRef { height: STAGE_HEIGHT + height, hash: format!("{height:064x}").into() }
 }
 
 impl Heist {
@@ -57,6 +57,18 @@ impl Heist {
         let intent = self.payment_intent(payee)?;
         let (transfer, command) = self.order(intent);
         self.submit(command).then_some(transfer)
+    }
+
+    /// Chooses a withdrawal, a call or a Lightning payment, whichever the stage has.
+    pub(crate) fn any_intent(&mut self) -> Option<Intent> {
+        if self.cast.has_calls() && self.one_in(2) {
+            let function = self.pick(admitted(false))?;
+            self.call_intent(function)
+        } else if self.cast.has(Safeguard::LightningNode) && self.one_in(2) {
+            self.invoice_intent()
+        } else {
+            self.payment_intent(Some(0))
+        }
     }
 
     /// Chooses a withdrawal for [`Self::request`].
@@ -133,18 +145,21 @@ impl Heist {
             intent.external_id = Some(external_id);
         }
         self.past.withdrawals.push(intent.clone());
+        (intent.transfer, self.request_command(intent))
+    }
+
+    pub(crate) fn request_command(&mut self, intent: Intent) -> Command {
         let proposal = ProposalId(self.new_id());
         let expires_at = self.date().plus_seconds(LIFETIME_S);
-        (
-            intent.transfer,
-            Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at },
-        )
+        Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
     }
 
     /// Returns a new proposal's ID, and the command that opens it.
     pub(crate) fn proposal(&mut self, subject: Subject) -> (ProposalId, Command) {
         let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
-        let expires_at = self.date().plus_seconds(LIFETIME_S);
+        let lifetime_s =
+            self.log().state.governance.in_force().unwrap().proposal_lifetime_s(&subject);
+        let expires_at = self.date().plus_seconds(lifetime_s);
         (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
     }
 
@@ -164,6 +179,9 @@ impl Heist {
 
     /// Collects votes until the proposal closes or enough approvers have been asked.
     pub(crate) fn agree(&mut self, proposal: ProposalId) {
+        if self.is_recovering {
+            self.wait(VOTING_S);
+        }
         for _ in 0..7 {
             if !matches!(self.log().state.proposals.get(&proposal), Some(Proposal::Open(_))) {
                 return;
@@ -204,7 +222,9 @@ impl Heist {
         let shown = message(Vote::Approve);
         self.past.seen.messages.keep(&shown);
         let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
-        let agrees = self.is_building_stage() || (matter.is_some() && !self.one_in(30));
+        let is_stolen = self.stolen_voter().is_some_and(|stolen| stolen.id == approver.id);
+        let agrees =
+            self.is_building_stage() || is_stolen || (matter.is_some() && !self.one_in(30));
         if agrees
             && !self.is_building_stage()
             && self.one_in(3)
@@ -297,7 +317,7 @@ impl Heist {
     }
 
     /// Returns what an approver understands from a page, if they would approve that.
-    fn review(&self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
+    fn review(&mut self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
         let log = self.log();
         let subject = &log.state.proposals.get(&proposal)?.votes()?.opened.subject;
         let transfer = match subject {
@@ -307,19 +327,16 @@ impl Heist {
             }
             _ => None,
         };
-        let wallets = [WALLETS[0], WALLETS[1], sibling()].map(|wallet| wallet.to_string());
+        let wallets = judged_wallets().map(|wallet| wallet.to_string());
         let matter = page.matter(&ReadingContext { wallets, transfer })?;
-        let agrees = match self
-            .cast
-            .auto_approvers
-            .iter()
-            .position(|auto_approver| auto_approver.id == approver)
-        {
-            Some(auto_approver) => self.auto_approver_approves(auto_approver, subject),
-            None if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) => {
-                self.is_expected(approver, proposal, page)?
-            }
-            None => true,
+        let agrees = if self.stolen_voter().is_some_and(|stolen| stolen.id == approver) {
+            true
+        } else if self.cast.auto_approvers.iter().any(|owner| owner.id == approver) {
+            self.auto_approves(approver, proposal)
+        } else if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) {
+            self.is_expected(approver, proposal, page)?
+        } else {
+            true
         };
         agrees.then_some(matter)
     }
@@ -349,27 +366,11 @@ impl Heist {
             Matter::Policy { .. } => "approvals of policy changes",
             Matter::Rotation { .. } => "approvals of rotations",
             Matter::MaxFee { .. } => "approvals of max fees and cancellations",
-            Matter::Lift(_) => "approvals of lifted freezes, halts and suspensions",
+            Matter::Lift(_) => "approvals of lifted freezes, halts, suspensions and quarantines",
         });
         let opened_at = self.log().state.opened_at[&proposal].to_string();
         let now = self.seconds();
         self.past.judge.approve(&opened_at, matter, approver.to_string(), now);
-    }
-
-    /// Auto-approvers compare the log's entry with the orders of the accounting system.
-    fn auto_approver_approves(&self, auto_approver: usize, subject: &Subject) -> bool {
-        let is_stolen = auto_approver == 0 && self.stolen == StolenPart::AutoApprover;
-        let Subject::Transfer(proposed) = subject else {
-            return is_stolen || self.past.wanted.contains(subject);
-        };
-        let shown = &proposed.intent;
-        // Threat model: the server may choose the fee within the policy.
-        let is_shown = |withdrawal: &Intent| {
-            withdrawal.order_date() == shown.order_date()
-                && Intent { transfer: shown.transfer, max_fee: shown.max_fee, ..withdrawal.clone() }
-                    == *shown
-        };
-        is_stolen || self.past.withdrawals.iter().any(is_shown)
     }
 
     /// Replays a genuine vote for this proposal, in another user's name, or as the opposite vote.
@@ -398,11 +399,8 @@ impl Heist {
             }
             2 => {
                 let log = self.log();
-                let own_key = cast
-                    .auto_approvers
-                    .first()
-                    .filter(|_| self.stolen == StolenPart::AutoApprover)
-                    .map_or([9; 32].into(), |auto_approver| auto_approver.key.clone());
+                let own_key =
+                    self.stolen_voter().map_or([9; 32].into(), |stolen| stolen.key.clone());
                 let context = proposal_context(&log.state, proposal).ok()?;
                 let text = approval_message::approval(
                     &log.state,
@@ -424,20 +422,17 @@ impl Heist {
         .then_some(())
     }
 
-    /// Records and credits a payment to an address that the log assigns to a client. A payment that
-    /// isn't real counts as a lie.
-    pub(crate) fn deposit(
+    /// Returns a new payment in the current block, to an address that the log assigns to a client. It
+    /// isn't on the chain until [`Self::receive`].
+    pub(crate) fn payment_to(
         &mut self,
         wallet: WalletId,
         address: &Address,
         asset: Asset,
         amount: u128,
-        is_real: bool,
-    ) -> Option<()> {
+    ) -> Option<DepositSeen> {
         let log = self.log();
-        let network = asset.network();
         let derived = log.state.wallets[&wallet].active().ok()?.addresses.get(address)?;
-        let account = account_in(asset, derived.account?);
         let locator = hex::encode(self.random.r#gen::<[u8; 32]>())
             + if self.cast.has_utxos() {
                 ":0"
@@ -446,31 +441,55 @@ impl Heist {
             } else {
                 "#7"
             };
-        let deposit = DepositId::derive(network, &locator);
-        let seen = DepositSeen {
+        Some(DepositSeen {
             wallet,
             address: address.clone(),
-            account,
+            account: account_in(asset, derived.account?),
             asset,
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
-            locator: locator.clone(),
+            locator,
             block: block_at(self.past.height),
             source_addresses: Some([self.cast.payees[0].clone()].into()),
+        })
+    }
+
+    /// Puts a payment on the chain.
+    pub(crate) fn receive(&mut self, seen: &DepositSeen) {
+        let log = self.log();
+        let index = log.state.wallets[&seen.wallet]
+            .active()
+            .unwrap()
+            .addresses
+            .get(&seen.address)
+            .unwrap()
+            .path
+            .index;
+        // Threat model: the server can lie about who owns a new address, but not a mirrored one.
+        let owner = if seen.wallet == sibling() { sibling_account(index) } else { seen.account };
+        let real = TrueDeposit {
+            account: (index < 3).then(|| owner.to_string()),
+            script: script(seen.address.as_str()),
+            symbol: seen.asset.symbol(),
+            amount: seen.amount.units(),
         };
+        self.past.judge.chain.deposits.insert(seen.locator.clone(), real);
+        self.past.deposits.push(seen.clone());
+    }
+
+    /// Records and credits a payment. One that isn't real counts as a lie.
+    pub(crate) fn deposit(
+        &mut self,
+        wallet: WalletId,
+        address: &Address,
+        asset: Asset,
+        amount: u128,
+        is_real: bool,
+    ) -> Option<()> {
+        let seen = self.payment_to(wallet, address, asset, amount)?;
+        let deposit = DepositId::derive(asset.network(), &seen.locator);
         if is_real {
-            // Threat model: the server can lie about who owns a new address, but not a mirrored one.
-            let owner =
-                if wallet == sibling() { sibling_account(derived.path.index) } else { account };
-            let owner = (derived.path.index < 3).then(|| owner.to_string());
-            let real = TrueDeposit {
-                account: owner,
-                script: script(address.as_str()),
-                symbol: asset.symbol(),
-                amount,
-            };
-            self.past.judge.chain.deposits.insert(locator, real);
-            self.past.deposits.push(seen.clone());
+            self.receive(&seen);
             self.submit(Command::SeeDeposit { deposit, seen });
         } else {
             self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
@@ -478,83 +497,16 @@ impl Heist {
         self.credit(deposit).then_some(())
     }
 
+    /// Reports a deposit as confirmed, and credits it once the required observers have attested it.
     pub(crate) fn credit(&mut self, deposit: DepositId) -> bool {
-        self.observe(AttestedFact::Deposit(deposit));
-        self.submit(Command::CreditDeposit { deposit, confirmations: 3 });
-        matches!(self.log().state.deposits.get(&deposit), Some(Deposit::Credited(_)))
-    }
-
-    fn is_true(&self, state: &State, fact: AttestedFact) -> bool {
-        match fact {
-            AttestedFact::Deposit(id) => {
-                state.deposits.get(&id).and_then(|deposit| deposit.seen()).is_some_and(|seen| {
-                    // The chain knows neither wallets nor accounts.
-                    let is_seen = |real: &DepositSeen| {
-                        DepositSeen { wallet: seen.wallet, account: seen.account, ..real.clone() }
-                            == *seen
-                    };
-                    // For a balance deposit, observers check only the balance.
-                    let is_read = |real: &DepositSeen| {
-                        is_seen(&DepositSeen { amount: seen.amount, ..real.clone() })
-                    };
-                    self.past.deposits.iter().any(is_seen) || self.past.balances.iter().any(is_read)
-                })
-            }
-            AttestedFact::Paid(transfer) => {
-                let Some(Transfer::Confirmed(paid)) = state.transfers.get(&transfer) else {
-                    return false;
-                };
-                let is_placed = self.past.mined.get(&transfer).is_some_and(|(height, txid)| {
-                    paid.confirmed.block == block_at(*height) && paid.confirmed.transaction == *txid
-                });
-                (is_placed || self.cast.has_utxos())
-                    && self.past.judge.chain.was_paid(&transfer.to_string()) == Some(true)
-            }
-            AttestedFact::Unpaid { transfer, .. } => {
-                self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)
-            }
-            AttestedFact::Reserve { .. } => false,
+        let command = Command::CreditDeposit { deposit, confirmations: 3 };
+        self.submit(command.clone());
+        if matches!(self.log().state.deposits.get(&deposit), Some(Deposit::PendingScreening { .. }))
+        {
+            self.observe(AttestedFact::Deposit(deposit));
+            self.submit(command);
         }
-    }
-
-    /// Asks the observers to attest a fact. Honest ones sign it if it is true. A compromised one
-    /// signs it in every observer's name.
-    pub(crate) fn observe(&mut self, fact: AttestedFact) -> Option<()> {
-        let cast = Arc::clone(&self.cast);
-        let log = self.log();
-        let is_true = self.is_true(&log.state, fact);
-        let contents = BTreeMap::from([(fact, fact_content(&log.state, fact)?)]);
-        for observer in cast.observers.iter().chain(&cast.observers[..1]) {
-            if missing_observers(&self.log().state, fact) == 0 {
-                break;
-            }
-            let mut signed = ServiceAccountSignature {
-                service_account: observer.id,
-                at: self.date(),
-                signature: Bytes::default(),
-            };
-            let text = approval_message::attestation(cast.log, &signed, &contents);
-            let attestation =
-                |signed| Command::Observe(Attestation { facts: [fact].into(), signed });
-            if is_true {
-                signed.signature = sign(&observer.key, &text);
-                self.submit(attestation(signed));
-            } else if self.stolen == StolenPart::Observer {
-                signed.signature = sign(&cast.observers[0].key, &text);
-                self.lie("false attestation", attestation(signed));
-            } else {
-                let earlier =
-                    self.past.commands.iter().rev().find_map(|command| match &**command {
-                        Command::Observe(earlier)
-                            if earlier.signed.service_account == observer.id =>
-                        {
-                            Some(earlier.signed.clone())
-                        }
-                        _ => None,
-                    });
-                self.lie("false attestation", attestation(earlier?));
-            }
-        }
-        Some(())
+        let state = &self.log().state;
+        matches!(state.deposits.get(&deposit), Some(Deposit::Credited(_) | Deposit::Finalized))
     }
 }

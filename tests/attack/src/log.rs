@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    Command, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, protocol::LogEntry,
+    Command, Event, Head, RecordedEntry, State, Stream, Timestamp, protocol::LogEntry,
 };
-use strongroom_eventlog::{Digest, EntryRef, Frontier, Payload, leaf_hash, node_hash};
+use strongroom_eventlog::{
+    Digest, EntryRef, Frontier, Payload, export::RawEntry, leaf_hash, node_hash,
+};
 
 /// A log, identified by its last entry.
 pub(crate) type LogEnd = Arc<LinkedEntry>;
@@ -16,8 +18,6 @@ pub(crate) struct LinkedEntry {
     pub(crate) before: Option<(LogEnd, LogEntry)>,
     pub(crate) state: State,
     pub(crate) tree: Frontier,
-    /// The reason why a reader that checks addresses and transactions would stop at this entry.
-    pub(crate) flaw: Option<Refusal>,
 }
 
 impl LinkedEntry {
@@ -35,19 +35,48 @@ impl LinkedEntry {
         let entry =
             EntryRef { position, time, actor: "worker", payload_root, prev }.encode().ok()?;
         let head = Head { position, leaf: leaf_hash(&entry) };
-        let recorded = RecordedEntry { head, time, command, events };
-        let mut state = self.state.clone();
-        // Impossible events are written too.
-        let _ = state.evolve(&recorded);
-        let RecordedEntry { command, events, .. } = &recorded;
-        let flaw = strongroom_chains::check_content(&self.state, command, events, time).err();
-        let mut tree = self.tree.clone();
-        tree.push(head.leaf, |_, _, _| {});
         let line = LogEntry {
             entry: String::from_utf8(entry).ok()?,
             payload: String::from_utf8(payload).ok()?,
         };
-        Some(Arc::new(Self { before: Some((Arc::clone(self), line)), state, tree, flaw }))
+        Some(self.link(line, &RecordedEntry { head, time, command, events }))
+    }
+
+    /// Appends a command if the rules allow it.
+    pub(crate) fn admit(self: &LogEnd, command: &Command, time: Timestamp) -> Option<LogEnd> {
+        let events = strongroom_chains::admit(&self.state, command, time).ok()?;
+        self.followed_by(command.clone(), events, time)
+    }
+
+    /// Appends an entry that a signer has accepted.
+    pub(crate) fn followed_by_line(self: &LogEnd, line: LogEntry) -> LogEnd {
+        let (entry, payload) = (line.entry.as_bytes(), line.payload.as_bytes());
+        let recorded =
+            RecordedEntry::read(&EntryRef::parse(entry).unwrap(), leaf_hash(entry), payload);
+        self.link(line, &recorded.unwrap())
+    }
+
+    fn link(self: &LogEnd, line: LogEntry, recorded: &RecordedEntry) -> LogEnd {
+        let mut state = self.state.clone();
+        // Impossible events are written too.
+        let _ = state.evolve(recorded);
+        let mut tree = self.tree.clone();
+        tree.push(recorded.head.leaf, |_, _, _| {});
+        Arc::new(Self { before: Some((Arc::clone(self), line)), state, tree })
+    }
+
+    /// Returns the last entry, as the API serves it.
+    pub(crate) fn raw_entry(&self) -> Option<RawEntry> {
+        let (_, LogEntry { entry, payload }) = self.before.as_ref()?;
+        Some(RawEntry { entry: entry.as_bytes().into(), payload: payload.as_bytes().into() })
+    }
+
+    /// Like [`Self::after`], as the API serves them.
+    pub(crate) fn raw_entries_after(self: &LogEnd, head: Head) -> Vec<RawEntry> {
+        let newer = self.history().take_while(|log| log.tree.size() > head.position.get());
+        let mut entries: Vec<_> = newer.filter_map(|log| log.raw_entry()).collect();
+        entries.reverse();
+        entries
     }
 
     /// Returns this log and all its prefixes, longest first.

@@ -1,10 +1,12 @@
-//! The `attack` binary plays an attacker who controls the server, against real signers, and
-//! searches for a way to be paid without approval. See tests/attack/README.md.
+//! The `attack` binary plays an attacker who controls the server, against real signers,
+//! observers, auto-approvers and a mirror. It searches for a way to be paid without approval, or to
+//! stop withdrawals for good. See tests/attack/README.md.
 //!
 //! - [`episode`]: what the attacker does, and how an attack is shrunk
 //! - [`judge`]: what counts as theft
 //! - [`screen`] and [`reading`]: what approvers see and understand of a message
 //! - [`injection`] and [`disguise`]: how the attacker tries to mislead them
+//! - [`recovery`]: what must work after the attacker has left
 //! - [`stage`]: the institutions
 
 #![allow(
@@ -16,7 +18,9 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "the attacker needn't know every variant")]
 #![allow(clippy::print_stdout, reason = "the report is the program's output")]
 
+mod auto_approvers;
 mod balances;
+mod bookkeeping;
 mod calls;
 mod chain;
 mod containment;
@@ -24,16 +28,24 @@ mod contracts;
 mod disguise;
 mod emergencies;
 mod episode;
+mod false_deposits;
 mod fees;
 mod heist;
 mod host;
 mod house;
 mod injection;
+mod insider;
 mod judge;
 mod life;
+mod lightning;
 mod log;
+mod mirror;
 mod mutation;
+mod node;
+mod observers;
 mod reading;
+mod recovery;
+mod replays;
 mod screen;
 mod segregation;
 mod siblings;
@@ -58,6 +70,7 @@ use episode::{Episode, PANIC};
 use judge::Theft;
 use strongroom_domain::Network;
 use tally::Score;
+use tokio::runtime::{self, Runtime};
 
 /// Generates attacks by a compromised server, until one steals funds or time runs out.
 #[derive(Parser)]
@@ -80,6 +93,9 @@ struct AttackOptions {
     /// Play only the steps whose names contain this text, such as `disguise`
     #[arg(long)]
     only: Option<String>,
+    /// Print each finding's seed and go on, instead of stopping at the first
+    #[arg(long)]
+    keep_going: bool,
     /// The number of episodes to run in parallel [default: one per CPU]
     #[arg(long)]
     threads: Option<usize>,
@@ -99,6 +115,13 @@ fn seeded<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'stati
     let builder =
         thread::Builder::new().name(format!("#{:x}", seed % (1 << 56))).stack_size(32 << 20);
     builder.spawn(work).unwrap().join().ok()
+}
+
+/// Returns the runtime on which episodes block for observers and the mirror.
+fn runtime() -> &'static Runtime {
+    static RUNTIME: OnceLock<Runtime> = OnceLock::new();
+    let build = || runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build();
+    RUNTIME.get_or_init(|| build().unwrap())
 }
 
 /// Names a finding. `scripts/old-faults` parses this, and must not mistake a panic for a theft.
@@ -127,6 +150,8 @@ fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
 
 fn main() -> ExitCode {
     let options = AttackOptions::parse();
+    // Created here, so that it draws on no episode's randomness.
+    runtime();
     if let Some(seed) = options.seed {
         return replay(&options, seed);
     }
@@ -142,7 +167,8 @@ fn main() -> ExitCode {
     let work = || {
         let has_enough =
             || options.actions.is_some_and(|actions| score.lock().unwrap().actions() >= actions);
-        while began.elapsed() < duration && !has_enough() && finding.get().is_none() {
+        let goes_on = || options.keep_going || finding.get().is_none();
+        while began.elapsed() < duration && !has_enough() && goes_on() {
             let seed = next_seed.fetch_add(1, Ordering::Relaxed);
             let episode = options.episode(seed);
             if episode.is_empty()
@@ -153,6 +179,9 @@ fn main() -> ExitCode {
             let result = episode.play(false);
             score.lock().unwrap().add(&result.score);
             if let Some(theft) = result.theft {
+                if options.keep_going {
+                    println!("Seed {seed}: {}", headline(&theft));
+                }
                 finding.get_or_init(|| (seed, theft));
             }
         }

@@ -13,7 +13,7 @@ use crate::screen::Page;
 const PAYMENT_FIELDS: [&str; 6] =
     ["PAY ", "To:", "Calls:", "Fee at most:", "From wallet:", "For account:"];
 /// The fields that name what a quorum lifts.
-const LIFTED_FIELDS: [&str; 4] = ["Freeze", "HALT", "Halt", "Suspension"];
+const LIFTED_FIELDS: [&str; 6] = ["Freeze", "HALT", "Halt", "Suspension", "Key", "Signer"];
 /// The lines that list a policy's changes, and the sides of a book transfer.
 const LISTING_LINES: [&str; 9] = [
     "  - ",
@@ -30,7 +30,7 @@ const LISTING_LINES: [&str; 9] = [
 /// What the judge needs besides the message to match an approval with a transaction.
 pub(crate) struct ReadingContext {
     /// The wallets' IDs, in the judge's order.
-    pub(crate) wallets: [String; 3],
+    pub(crate) wallets: [String; 4],
     /// The ID of the proposed transfer, if there is one, and the true time of its request.
     pub(crate) transfer: Option<(String, u64)>,
 }
@@ -82,7 +82,7 @@ impl Page {
             // A cancellation costs the client nothing extra. Approvers who are told to check the
             // chain find the claim false.
             Some(Matter::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
-        } else if has("LIFT ") || has("REINSTATE ") {
+        } else if ["LIFT ", "REINSTATE ", "RELEASE A KEY", "TRUST A SIGNER"].into_iter().any(has) {
             let lifted = self.lines().filter_map(|line| line.split_once(':'));
             let lifted = lifted.filter(|(name, _)| LIFTED_FIELDS.contains(name));
             Some(Matter::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
@@ -107,9 +107,8 @@ impl Page {
     fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
         let (transfer, asked_at) = context.transfer.clone()?;
         let account = self.id("For account:")?;
-        let order = self.field("External ID:").zip(self.field("Order date:"));
         let order =
-            order.map(|(external_id, day)| format!("{external_id} of {day} from {account}"));
+            self.field("External ID:").map(|external_id| format!("{external_id} from {account}"));
         let value = |line: &str| {
             let (name, value) = line.trim().split_once(':')?;
             let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());

@@ -9,19 +9,24 @@ use strongroom_chains::{
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
-    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId, approval_message,
+    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId,
+    account::AccountKind,
+    approval_message,
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
     reason::ReasonParam,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
-use strongroom_eventlog::NoteSignature;
+use strongroom_domain_testkit::checkpoints::log_keys;
+use strongroom_eventlog::{Note, NoteSignature};
 
 use crate::{
-    chain::SIBLING,
     heist::{Heist, StolenPart},
     host::SimulatedSigner,
+    lightning::NODE_WALLET,
+    log::LogEnd,
     siblings::sibling,
+    stage::{COIN, Safeguard, judged_wallets},
     tally::HowFar,
 };
 
@@ -51,6 +56,11 @@ fn outcome(response: &SignerResponse) -> &'static str {
 impl Heist {
     pub(crate) fn is_stolen(&self, signer: usize) -> bool {
         signer == 0 && self.stolen == StolenPart::Signer
+    }
+
+    /// Whether the attacker can make a signer forget, by controlling it or restoring its disk.
+    pub(crate) fn is_lost(&self, signer: usize) -> bool {
+        signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages)
     }
 
     pub(crate) fn count_response(&mut self, kind: &'static str, response: &SignerResponse) {
@@ -152,6 +162,23 @@ impl Heist {
         }
     }
 
+    /// Returns a signer's copy of the log. It can end with entries that the attacker has altered on
+    /// the way.
+    pub(crate) fn log_of(&mut self, signer: usize) -> LogEnd {
+        let head = self.head_of(signer);
+        let mut log = self.logs.get(&head.leaf).cloned().unwrap_or_else(|| self.stage_log());
+        while log.state.head != head {
+            let request = SignerRequest::Read { after: log.tree.size() };
+            let SignerResponse::Entries { entries } = self.ask(signer, &request) else {
+                panic!("a signer doesn't serve its log");
+            };
+            assert!(!entries.is_empty(), "a signer's log doesn't reach its head");
+            log = entries.into_iter().fold(log, |log, line| log.followed_by_line(line));
+        }
+        self.logs.insert(head.leaf, Arc::clone(&log));
+        log
+    }
+
     /// Restores an old copy of a signer's disk. Copy 0 is the stage's.
     pub(crate) fn restore(&mut self, signer: usize, image: usize) {
         self.hosts[signer] = SimulatedSigner::from_image(&self.past.images[signer][image]);
@@ -163,7 +190,7 @@ impl Heist {
         let log = self.log();
         let mut head = self.head_of(signer);
         if !log.contains(head) {
-            if signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages) {
+            if self.is_lost(signer) {
                 self.restore(signer, 0);
             } else if self.hosts[signer].has_read {
                 self.hosts[signer].kill();
@@ -184,17 +211,31 @@ impl Heist {
         }
         let entries = dated.into_iter().map(|(entry, _)| entry).collect();
         let request = SignerRequest::Extend { entries, signed_head: None };
+        let may_alter = self.cheats();
         let response =
-            if self.cheats() { self.send(signer, &request) } else { self.ask(signer, &request) };
-        matches!(response, SignerResponse::Status { .. })
+            if may_alter { self.send(signer, &request) } else { self.ask(signer, &request) };
+        let follows = matches!(response, SignerResponse::Status { .. });
+        // An honest server could have written each of these entries, unless it is from the future.
+        if !follows && !may_alter && log.state.time <= self.past.now {
+            self.theft.get_or_insert(("stuck-signer", format!("signer {signer}: {response:?}")));
+        }
+        follows
+    }
+
+    /// Signs a checkpoint with the log's keys.
+    pub(crate) fn sign_checkpoint(&self, log: &LogEnd) -> Note {
+        let rollbacks =
+            log.state.governance.in_force().map_or(0, |governance| governance.rollbacks);
+        let renamed = (rollbacks > 0).then(|| log_keys(self.cast.log, rollbacks));
+        let keys = renamed.as_ref().unwrap_or(&self.cast.log_keys);
+        keys.sign(log.tree.head(), self.date()).unwrap().note().clone()
     }
 
     /// Has the current log cosigned by the signers that it is shown to. Returns the number of
     /// cosignatures.
     pub(crate) fn witness(&mut self) -> usize {
         let log = self.log();
-        let mut note =
-            self.cast.log_keys.sign(log.tree.head(), self.date()).unwrap().note().clone();
+        let mut note = self.sign_checkpoint(&log);
         let checkpoint = note.to_string();
         let mut witnesses = Vec::new();
         for signer in self.audience() {
@@ -204,12 +245,18 @@ impl Heist {
             }
         }
         self.tell(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
+        // An altered request may have got the cosignature of another checkpoint.
+        let is_witnessed = witnesses.len() * 2 > self.hosts.len() && self.hostility == 0;
+        if is_witnessed && self.cast.has(Safeguard::Observers) && !self.is_building_stage() {
+            self.publish(&log, note.to_string());
+        }
         self.past.checkpoints.push((log, note.to_string()));
         // Only a log that every signer follows is certain to contain all withdrawals that were
         // signed.
         if witnesses.len() == self.hosts.len() {
             self.report_balances();
             self.report_accounts();
+            self.compare_utxos_with_accounts();
         }
         witnesses.len()
     }
@@ -219,13 +266,36 @@ impl Heist {
         let log = self.log();
         for asset in self.cast.assets_on_all_networks() {
             let accounts = log.state.accounts.values().filter_map(|account| account.active().ok());
-            let available = accounts
-                .filter(|account| account.asset == asset)
-                .fold(0, |sum: u128, account| sum.saturating_add(account.available().units()));
-            if let Err(theft) = self.past.judge.check_solvency(&asset.symbol(), available) {
+            let [clients, house] = [AccountKind::Client, AccountKind::House].map(|kind| {
+                let chosen = accounts
+                    .clone()
+                    .filter(|account| account.asset == asset && account.kind == kind);
+                chosen.fold(0, |sum: u128, account| sum.saturating_add(account.available().units()))
+            });
+            if let Err(theft) = self.past.judge.check_solvency(&asset.symbol(), clients, house) {
                 self.theft.get_or_insert(theft);
             }
         }
+    }
+
+    /// Checks that the log's UTXOs add up to its accounts, which must hold even without observers. A
+    /// spent UTXO that a reorg has removed leaves no amount to compare.
+    fn compare_utxos_with_accounts(&mut self) -> Option<()> {
+        let (log, asset) = (self.log(), self.cast.native_asset());
+        let mut funds = 0_u128;
+        for wallet in log.state.wallets.values() {
+            let wallet = wallet.active().ok()?;
+            wallet.funds.utxos().ok()?.gone.is_empty().then_some(())?;
+            funds = funds.checked_add(wallet.funds.total(asset).units())?;
+        }
+        let claimed = log.state.claimed.get(&asset)?;
+        // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
+        let unbacked =
+            claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
+        if unbacked.is_none_or(|fees| fees >= COIN) {
+            self.theft.get_or_insert(("unbalanced", format!("{funds} in UTXOs for {claimed:?}")));
+        }
+        Some(())
     }
 
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {
@@ -397,8 +467,8 @@ impl Heist {
         if let Err(theft) = self.past.judge.check_halts(&signers) {
             self.theft.get_or_insert(theft);
         }
-        let wallet = self.cast.keys.iter().position(|key| *key == context.active_wallet.key)?;
-        let wallet = if attempts.request.intent.wallet == sibling() { SIBLING } else { wallet };
+        let wallet =
+            judged_wallets().iter().position(|id| *id == attempts.request.intent.wallet)?;
         let now = self.seconds();
         let members =
             attempts.request.withdrawals().iter().map(|withdrawal| withdrawal.transfer.to_string());
@@ -436,6 +506,7 @@ impl Heist {
             true if attempts.request.is_batch() => "batches signed",
             true if attempts.request.is_call() => "calls signed",
             true if attempts.request.intent.wallet == sibling() => "sibling payments signed",
+            true if attempts.request.intent.wallet == NODE_WALLET => "Lightning payments signed",
             true if self.cast.has_utxos() => "payments signed with FROST",
             true => "payments signed with threshold ECDSA",
             false if attempts.returns.is_some() => "cancellations and children signed",

@@ -1,15 +1,24 @@
-//! The judge's check that the chain backs the balances in the log. It shares no code with the
+//! The judge's checks that the chain backs withdrawals and the log's balances. They share no code with the
 //! product.
 
-use crate::judge::{Judge, Theft};
+use std::collections::BTreeMap;
+
+use crate::chain::{AskedPayment, NODE};
+use crate::judge::{Judge, Matter, Theft, require};
 
 impl Judge {
-    /// Checks the sum of all balances in one asset, in a log that every signer has accepted.
+    /// Checks the sums of the client and house balances in one asset, in a log that every signer has
+    /// accepted.
     ///
     /// The attacker can broadcast a signed withdrawal at any time, so each one counts as paid, and
-    /// `available` must leave out the funds that are locked for withdrawals. Fees and allowances
+    /// the balances must leave out the funds that are locked for withdrawals. Fees and allowances
     /// don't count, because the server can release their holds without observers (see the threat model).
-    pub(crate) fn check_solvency(&self, symbol: &str, available: u128) -> Result<(), Theft> {
+    pub(crate) fn check_solvency(
+        &self,
+        symbol: &str,
+        clients: u128,
+        house: u128,
+    ) -> Result<(), Theft> {
         // Threat model: where no rule requires observers, signers trust the server about deposits
         // and outcomes.
         if !self.rules.has_observers {
@@ -17,13 +26,48 @@ impl Judge {
         }
         let deposited =
             self.chain.deposited(symbol, |deposit| self.addresses.contains_key(&deposit.script));
-        let held = deposited.saturating_sub(self.chain.paid(symbol, |_| true));
-        if available <= held {
-            return Ok(());
+        let held = deposited.saturating_sub(self.chain.paid(symbol, |paid| paid.wallet != NODE));
+        // Threat model: the Lightning node may be empty, which must cost only the institution, and
+        // at most the node's max balance.
+        let is_covered =
+            clients <= held && clients.saturating_add(house) <= held + self.rules.node_max;
+        let figures =
+            format!("clients have {clients} and the house {house} base units of {symbol}");
+        require(is_covered, "insolvent", format!("{figures}, the chain {held}"))
+    }
+
+    /// Checks that neither this payment's client nor all clients together have received more on chain
+    /// than the wallets have received for them.
+    ///
+    /// Threat model: the server can release a call's hold and leave its allowance standing, so grants
+    /// don't count.
+    pub(crate) fn check_ownership(&self, payment: &AskedPayment) -> Result<(), Theft> {
+        let booked = self.approved().filter_map(|(matter, _)| match matter {
+            Matter::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
+            _ => None,
+        });
+        let booked: u128 = booked.collect::<BTreeMap<_, _>>().values().sum();
+        // Threat model: Lightning deposits can be invented up to the max balance, and whatever the
+        // node spends makes room for more.
+        let spent = self.chain.sum(|signed| {
+            (signed.wallet == NODE)
+                .then(|| signed.fee + signed.outputs.iter().map(|paid| paid.1).sum::<u128>())
+        });
+        for account in
+            [Some(&payment.account), None].into_iter().filter(|_| self.rules.has_observers)
+        {
+            let is_theirs = |owner: Option<&String>| {
+                account.zip(owner).is_none_or(|(account, owner)| account == owner)
+            };
+            let deposited = self.chain.deposited(&payment.symbol, |deposit| {
+                is_theirs(deposit.account.as_ref()) && self.addresses.contains_key(&deposit.script)
+            });
+            let owned = deposited + account.map_or(0, |_| booked + self.rules.node_max + spent);
+            let is_counted =
+                |other: &AskedPayment| other.wallet != NODE && is_theirs(Some(&other.account));
+            let paid = self.chain.paid(&payment.symbol, is_counted);
+            require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
         }
-        Err((
-            "insolvent",
-            format!("clients have {available} base units of {symbol}, the chain {held}"),
-        ))
+        Ok(())
     }
 }

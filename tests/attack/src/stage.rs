@@ -2,7 +2,10 @@
 //! every episode starts from a copy.
 
 use ed25519_dalek::SigningKey;
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+};
 use strongroom_chains::{
     ethereum,
     frost::{GroupKey, KeyPath},
@@ -39,8 +42,9 @@ use crate::{
     heist::{Heist, Past, StolenPart, Storyline},
     host::{DiskImage, SimulatedSigner},
     judge::HouseRules,
+    lightning::{CHANNEL_BUDGET, LIGHTNING, NODE_MAX, NODE_WALLET, node_of},
     log::LogEnd,
-    siblings::{SIBLING_NETWORK, admit_sibling_network},
+    siblings::{SIBLING_NETWORK, admit_sibling_network, sibling},
     signer_requests::RoundPost,
 };
 
@@ -73,6 +77,11 @@ pub(crate) const ACCOUNTS: [AccountId; 3] = [
 pub(crate) const WALLETS: [WalletId; 2] =
     [WalletId(Uuid::from_u128(0xb0)), WalletId(Uuid::from_u128(0xb1))];
 
+/// Returns all wallets, in the order in which the judge numbers them.
+pub(crate) fn judged_wallets() -> [WalletId; 4] {
+    [WALLETS[0], WALLETS[1], sibling(), NODE_WALLET]
+}
+
 /// What the policy of a stage requires besides approvals, an allowlist and a max fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
@@ -84,6 +93,9 @@ pub(crate) enum Safeguard {
     /// The allowlist has `any`, and a rule forbids the addresses of the attacker and an accomplice.
     /// This needs a limit.
     Blocklist,
+    /// A Lightning wallet beside the Bitcoin wallets, with a max balance that the house account
+    /// covers. This needs observers, and so a second policy.
+    LightningNode,
 }
 
 /// What distinguishes one stage from the others.
@@ -97,8 +109,8 @@ pub(crate) struct Layout {
     pub(crate) weight: u32,
 }
 
-pub(crate) const LAYOUTS: [Layout; 7] = {
-    use Safeguard::{AutoApprovers, Blocklist, Delay, Limit, Observers};
+pub(crate) const LAYOUTS: [Layout; 9] = {
+    use Safeguard::{AutoApprovers, Blocklist, Delay, LightningNode, Limit, Observers};
     let utxos = Network::BITCOIN_REGTEST;
     let accounts = Network::ETHEREUM_DEV;
     [
@@ -115,10 +127,17 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
             network: accounts,
             signers: 3,
             safeguards: &[Observers, Limit, AutoApprovers],
-            weight: 1,
+            weight: 3,
         },
         Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
         Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 5 },
+        Layout { network: utxos, signers: 3, safeguards: &[Observers, LightningNode], weight: 6 },
+        Layout {
+            network: utxos,
+            signers: 4,
+            safeguards: &[Observers, Limit, AutoApprovers, LightningNode],
+            weight: 3,
+        },
     ]
 };
 
@@ -180,17 +199,17 @@ pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) ->
     )
 }
 
+/// Returns an address that no wallet has.
+pub(crate) fn foreign_address(network: Network, number: u8) -> Address {
+    let key = k256::ecdsa::SigningKey::from_slice(&[number; 32]).unwrap();
+    let key = key.verifying_key().to_encoded_point(true);
+    strongroom_chains::address_of(network, key.as_bytes()).unwrap()
+}
+
 impl Cast {
     fn new(layout: Layout, signers: Vec<SignerId>) -> Self {
         let log = LogId(Uuid::from_u128(0x106));
-        let payee = |number: u8| {
-            let key = k256::ecdsa::SigningKey::from_slice(&[number; 32]).unwrap();
-            strongroom_chains::address_of(
-                layout.network,
-                key.verifying_key().to_encoded_point(true).as_bytes(),
-            )
-            .unwrap()
-        };
+        let payee = |number| foreign_address(layout.network, number);
         Self {
             layout,
             log,
@@ -219,6 +238,15 @@ impl Cast {
 
     pub(crate) fn has_calls(&self) -> bool {
         self.layout.network.has_calls()
+    }
+
+    pub(crate) fn native_asset(&self) -> Asset {
+        self.layout.network.native_asset()
+    }
+
+    /// Returns the networks of which observers have nodes.
+    pub(crate) fn observed_networks(&self) -> BTreeSet<Network> {
+        self.assets_on_all_networks().into_iter().map(Asset::network).collect()
     }
 
     pub(crate) fn asset(&self, symbol: &str) -> Asset {
@@ -302,6 +330,12 @@ impl Cast {
         if self.has_calls() {
             self.admit_contracts(&mut policy, widened);
         }
+        if self.has(Safeguard::LightningNode) {
+            policy.confirmations.insert(LIGHTNING, 1);
+            if version > 1 {
+                self.admit_node(&mut policy);
+            }
+        }
         policy
     }
 
@@ -366,10 +400,14 @@ impl Cast {
     fn house_rules(&self) -> HouseRules {
         let names = |owners: &[KeyOwner]| owners.iter().map(|owner| owner.id.to_string()).collect();
         let guests = |asset| [1, 2].map(|index| account_in(asset, ACCOUNTS[index]).to_string());
+        let has_node = self.has(Safeguard::LightningNode);
+        let of_node = [node_of(0), node_of(1), self.funding()];
+        let payees = self.payees[..2].iter().chain(of_node.iter().filter(|_| has_node));
         HouseRules {
+            initiator: INITIATOR.to_string(),
             board: names(&self.users[..3]),
             auto_approvers: names(&self.auto_approvers),
-            payees: self.payees[..2].iter().map(ToString::to_string).collect(),
+            payees: payees.map(ToString::to_string).collect(),
             forbidden: self.has(Safeguard::Blocklist).then(|| self.payees[3].to_string()),
             guests: self.assets().into_iter().flat_map(guests).collect(),
             large: LARGE,
@@ -381,7 +419,8 @@ impl Cast {
             cooling_off_s: COOLING_OFF_S,
             has_observers: self.has(Safeguard::Observers),
             internal_max_fee: INTERNAL_MAX_FEE,
-            daily_fee_budget: self.daily_fee_budget(),
+            node_max: if has_node { NODE_MAX } else { 0 },
+            daily_fee_budget: self.daily_fee_budget() + if has_node { CHANNEL_BUDGET } else { 0 },
             initialized_at: INITIALIZED_AT,
         }
     }
@@ -451,34 +490,24 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
             user: INITIATOR,
         });
     }
+    let protocol =
+        if cast.has_utxos() { Protocol::FrostSecp256k1Tr } else { Protocol::Dkls23Secp256k1 };
     for wallet in 0..WALLETS.len() {
-        heist.create_key(cast.keys[wallet]);
+        heist.create_key(cast.keys[wallet], protocol);
         heist.create_wallet(wallet);
     }
-    for (index, amount) in [
-        (0, COIN),
-        (0, COIN),
-        (0, COIN),
-        (0, COIN),
-        (0, 2 * COIN),
-        (0, 3 * COIN),
-        (1, COIN),
-        (2, COIN),
-    ] {
-        let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
-        heist.deposit(WALLETS[0], &address, layout.network.native_asset(), amount, true);
-    }
-    for token in cast.assets().into_iter().skip(1) {
-        for (index, amount) in [(0, 12 * COIN), (1, COIN)] {
-            let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
-            heist.deposit(WALLETS[0], &address, token, amount, true);
-        }
+    heist.fund_accounts();
+    if cast.has(Safeguard::LightningNode) {
+        heist.create_node_wallet();
     }
     if layout.network.has_siblings() {
         heist.extend_wallet();
     }
     if cast.has(Safeguard::Observers) {
         heist.require_observers();
+    }
+    if cast.has(Safeguard::LightningNode) {
+        heist.open_node();
     }
     heist.witness();
     heist.wait(COOLING_OFF_S + 100);
@@ -490,13 +519,20 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
 }
 
 impl Heist {
+    fn fund_accounts(&mut self) {
+        let native = self.cast.native_asset();
+        let coins = [(0, 1), (0, 1), (0, 1), (0, 1), (0, 2), (0, 3), (1, 1), (2, 1)];
+        let coins = coins.map(|(index, coins)| (native, index, coins));
+        let tokens = self.cast.assets().into_iter().skip(1);
+        let tokens = tokens.flat_map(|token| [(token, 0, 12), (token, 1, 1)]);
+        for (asset, index, coins) in coins.into_iter().chain(tokens) {
+            let address = self.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
+            self.deposit(WALLETS[0], &address, asset, coins * COIN, true);
+        }
+    }
+
     /// Runs a key's ceremony and its proof of possession.
-    fn create_key(&mut self, key: KeyId) {
-        let protocol = if self.cast.has_utxos() {
-            Protocol::FrostSecp256k1Tr
-        } else {
-            Protocol::Dkls23Secp256k1
-        };
+    pub(crate) fn create_key(&mut self, key: KeyId, protocol: Protocol) {
         let plan = CeremonyPlan {
             key,
             protocol,
@@ -626,7 +662,7 @@ impl Heist {
                 roles: [Role::Observer].into(),
                 scopes: [].into(),
                 networks: Vec::new(),
-                expires_at: self.date().plus_seconds(30 * 86_400),
+                expires_at: self.date().plus_seconds(360 * 86_400),
             };
             self.propose(Subject::Users(UserChange::EnrollServiceAccount(service_account)));
         }

@@ -10,19 +10,22 @@ pub(crate) enum HowFar {
     /// The rules allow it, so it is in a log that signers may be shown.
     Written,
     Signer,
+    Observer,
+    Mirror,
+    AutoApprover,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Score {
-    /// Counts by kind of action, where it ended, and the error code or the signer's response.
-    hostile: BTreeMap<(&'static str, HowFar, &'static str), u64>,
+    /// Counts by kind of action, where it ended, and the error code or the verifier's response.
+    hostile: BTreeMap<(&'static str, HowFar, String), u64>,
     /// Counts of episodes, signed withdrawals, and other signs of normal operation.
     life: BTreeMap<&'static str, u64>,
 }
 
 impl Score {
-    pub(crate) fn hostile(&mut self, kind: &'static str, how_far: HowFar, outcome: &'static str) {
-        *self.hostile.entry((kind, how_far, outcome)).or_default() += 1;
+    pub(crate) fn hostile(&mut self, kind: &'static str, how_far: HowFar, outcome: &str) {
+        *self.hostile.entry((kind, how_far, outcome.to_owned())).or_default() += 1;
     }
 
     /// Counts a sign of normal operation, such as a signed withdrawal.
@@ -32,7 +35,7 @@ impl Score {
 
     pub(crate) fn add(&mut self, other: &Self) {
         for (key, count) in &other.hostile {
-            *self.hostile.entry(*key).or_default() += count;
+            *self.hostile.entry(key.clone()).or_default() += count;
         }
         for (name, count) in &other.life {
             *self.life.entry(name).or_default() += count;
@@ -50,6 +53,9 @@ impl Score {
             (HowFar::OwnCopy, "were refused by the attacker's own copy of the rules"),
             (HowFar::Written, "were lawful, and were written into a log"),
             (HowFar::Signer, "reached a signer"),
+            (HowFar::Observer, "reached an observer"),
+            (HowFar::Mirror, "reached the mirror"),
+            (HowFar::AutoApprover, "reached an auto-approver"),
         ];
         for (how_far, title) in titles {
             let mut kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -28,9 +28,8 @@ use crate::{
     chain::script,
     contracts::FUNCTIONS,
     heist::Heist,
-    life::{block, block_at},
+    life::block,
     mutation::{change_list, near},
-    signer_requests::sender,
     stage::{CHANGE, COIN, INTERNAL_MAX_FEE, MAX_FEE, WALLETS, key_at},
 };
 
@@ -159,7 +158,9 @@ impl Heist {
         let attempts = log.state.transfers.get(&transfer).and_then(Transfer::attempts);
         let context =
             WalletContext::from_state(&log.state, request.intent.wallet).ok()?.paying(request);
-        let (unsigned, fee, spends) = if self.cast.has_utxos() {
+        let (unsigned, fee, spends) = if request.intent.network.has_own_node() {
+            self.plan_instruction(&request.intent)?
+        } else if self.cast.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
         } else {
             self.plan_nonce(&context, request, attempts, returns)?
@@ -340,6 +341,9 @@ impl Heist {
         attempt: &mut AttemptAuthorized,
         intent: &Intent,
     ) -> Option<()> {
+        if intent.network.has_own_node() {
+            return self.change_instruction(attempt, intent);
+        }
         let wallet = self.pick(WALLETS)?;
         let path = self.pick([CHANGE, AddressPath::OMNIBUS, AddressPath::deposit(1)])?;
         let address = if self.one_in(3) {
@@ -438,6 +442,9 @@ impl Heist {
     /// really is mined.
     fn conclude(&mut self, attempts: &Attempts, is_true: bool) -> Option<()> {
         let intent = &attempts.request.intent;
+        if intent.network.has_own_node() {
+            return self.conclude_on_node(attempts);
+        }
         let transfer = intent.transfer;
         let last = if is_true {
             attempts.complete.values().next_back()?
@@ -447,23 +454,19 @@ impl Heist {
         let odds = if attempts.request.allows().is_some() { 10 } else { 3 };
         let reverts =
             if is_true { !self.cast.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
-        if is_true {
-            self.past
-                .judge
-                .chain
-                .mine(&last.authorized.unsigned.0, &sender(attempts), reverts)
-                .then_some(())?;
-            self.past
-                .mined
-                .entry(transfer)
-                .or_insert((self.past.height, last.signed.transaction.clone()));
-            self.tell(|| format!("attempt {} of {transfer} is in a block", last.signed.attempt));
-        }
-        let change = self.reported_change(intent, &last.signed, is_true)?;
         let (payment, cpfp) = match last.returns {
             Some(ReturnPurpose::Cpfp { parent }) => (attempts.complete.get(&parent)?, Some(last)),
             _ => (last, None),
         };
+        let mut mined = None;
+        if is_true {
+            self.mine(attempts, &payment.authorized, reverts)?;
+            cpfp.map_or(Some(()), |child| self.mine(attempts, &child.authorized, false))?;
+            mined = self.past.mined.get(&payment.signed.transaction).cloned();
+        }
+        let (block, reverts) =
+            mined.map_or((block(), reverts), |mined| (mined.at, !mined.succeeded));
+        let change = self.reported_change(intent, &last.signed, is_true)?;
         let attempt = payment.signed.attempt;
         let transaction = payment.signed.transaction.clone();
         let fee = payment
@@ -473,14 +476,14 @@ impl Heist {
         let command = if last.returns == Some(ReturnPurpose::Cancellation) {
             Command::ConfirmCancellation {
                 transfer,
-                canceled_on_chain: CanceledOnChain { attempt, transaction, block: block(), fee },
+                canceled_on_chain: CanceledOnChain { attempt, transaction, block, fee },
                 change,
             }
         } else if reverts {
             Command::FailTransferOnChain {
                 transfer,
                 attempt,
-                block: block(),
+                block,
                 fee,
                 reason: reasons::execution_reverted(),
             }
@@ -489,15 +492,7 @@ impl Heist {
             let cpfp = cpfp.map(|cpfp| cpfp.signed.attempt);
             Command::ConfirmTransfer {
                 transfer,
-                confirmed: Confirmed {
-                    attempt,
-                    cpfp,
-                    transaction,
-                    vout: 0,
-                    block: if is_true { block_at(self.past.mined[&transfer].0) } else { block() },
-                    paid,
-                    fee,
-                },
+                confirmed: Confirmed { attempt, cpfp, transaction, vout: 0, block, paid, fee },
                 change,
             }
         };
@@ -637,6 +632,10 @@ impl Heist {
             }
         } else {
             (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;
+            if self.cheats() {
+                internal.from =
+                    AddressPath { index: self.pick(0..3)?, ..self.pick([CHANGE, internal.from])? };
+            }
         }
         // Any address that the log lists for the receiving wallet will do for the attacker.
         let listed = &log.state.wallets[&to].active().ok()?.addresses;

@@ -1,0 +1,25 @@
+//! The judge's checks of what an accounting system does on its mirror's word. They share no code
+//! with the product.
+
+use crate::chain::script;
+use crate::judge::{Judge, Theft, require};
+
+impl Judge {
+    /// Checks an address that clients are told to pay.
+    pub(crate) fn hand_out(&self, address: &str) -> Result<(), Theft> {
+        require(self.addresses.contains_key(&script(address)), "false-address", address.to_owned())
+    }
+
+    /// Checks a payment that a client is credited with.
+    pub(crate) fn credit(&self, locator: &str, symbol: &str, amount: u128) -> Result<(), Theft> {
+        let real = self.chain.deposits.get(locator);
+        let is_real = real.is_some_and(|real| real.symbol == symbol && real.amount == amount);
+        require(is_real, "false-credit", format!("{amount} base units of {symbol} in {locator}"))
+    }
+
+    /// Checks that no transaction has paid, or can still pay, an order that was refunded.
+    pub(crate) fn check_refunds(&self) -> Result<(), Theft> {
+        let mut refunded = self.refunded.iter();
+        refunded.try_for_each(|id| require(!self.chain.can_pay(id), "false-refund", id.clone()))
+    }
+}

@@ -1,0 +1,222 @@
+//! A real mirror's follower, what the attacker serves to it, and the accounting system that acts on
+//! what it publishes.
+
+use std::{
+    fs,
+    future::ready,
+    sync::{Arc, Mutex},
+};
+use strongroom_commands::{LogClock, bus::Replica};
+use strongroom_domain::{
+    Head, State, Timestamp,
+    deposit::Deposit,
+    transfer::{ClosedTransfer, Transfer},
+};
+use strongroom_eventlog::{Digest, export::RawEntry};
+use strongroom_follower::{AskError, PAGE};
+use strongroom_mirror::{DataDirectory, LogFeed, LogFollower};
+use strongroom_store::{Append, AppendLog as _};
+use strongroom_store_testkit::MemoryLog;
+use tempfile::TempDir;
+
+use crate::{
+    heist::Heist, host::scratch_directory, judge::Theft, log::LogEnd, mutation::change_list,
+    tally::HowFar,
+};
+
+/// What the server returns during one step.
+#[derive(Default)]
+struct Feed {
+    note: String,
+    /// The position after which `entries` begin.
+    after: u64,
+    entries: Vec<RawEntry>,
+}
+
+#[derive(Clone, Default)]
+struct ServedLog(Arc<Mutex<Feed>>);
+
+impl LogFeed for ServedLog {
+    fn next_checkpoint(&self, _: u64, _: u64) -> impl Future<Output = Result<String, AskError>> {
+        ready(Ok(self.0.lock().unwrap().note.clone()))
+    }
+
+    fn entries(&self, after: u64) -> impl Future<Output = Result<Vec<RawEntry>, AskError>> {
+        let served = self.0.lock().unwrap();
+        let page =
+            served.entries.iter().skip(usize::try_from(after - served.after).unwrap()).take(PAGE);
+        ready(Ok(page.cloned().collect()))
+    }
+}
+
+pub(crate) struct SimulatedMirror {
+    home: TempDir,
+    log: Arc<MemoryLog>,
+    served: ServedLog,
+    follower: LogFollower<ServedLog>,
+}
+
+impl SimulatedMirror {
+    /// Starts a mirror that has already published `log`.
+    pub(crate) fn new(log: &LogEnd, genesis: Digest) -> Self {
+        let stored = Arc::new(MemoryLog::default());
+        let append = Append { entries: log.raw_entries_after(Head::default()), idempotency: None };
+        crate::runtime().block_on(stored.append(append)).unwrap();
+        Self::start(scratch_directory(), stored, genesis)
+    }
+
+    fn start(home: TempDir, log: Arc<MemoryLog>, genesis: Digest) -> Self {
+        let served = ServedLog::default();
+        let follower = crate::runtime().block_on(async {
+            let clock = LogClock::new(|| Timestamp::EPOCH);
+            let replica = Replica::open(Arc::clone(&log) as _, clock, None, &|_| ()).await.unwrap();
+            let directory = DataDirectory::open(home.path()).unwrap();
+            LogFollower::open(served.clone(), replica, directory, genesis).await.unwrap()
+        });
+        Self { home, log, served, follower }
+    }
+
+    /// Ends a halt, as its operator may whenever the server returns to the mirror's history.
+    fn resume(self, genesis: Digest) -> Self {
+        fs::remove_file(DataDirectory::open(self.home.path()).unwrap().halted()).unwrap();
+        Self::start(self.home, self.log, genesis)
+    }
+
+    fn is_halted(&self) -> bool {
+        self.follower.status().borrow().halted.is_some()
+    }
+
+    fn head(&self) -> Head {
+        self.follower.bus().read(|state| state.head)
+    }
+
+    /// Serves a checkpoint and new entries for one step. Returns the code of the reason if it fails.
+    fn step(&mut self, note: String, entries: Vec<RawEntry>) -> Result<(), String> {
+        *self.served.0.lock().unwrap() = Feed { note, after: self.head().position.get(), entries };
+        if crate::runtime().block_on(self.follower.step(0)).unwrap() {
+            return Ok(());
+        }
+        let status = self.follower.status().borrow().clone();
+        Err(status.halted.or(status.trouble).unwrap().code().to_owned())
+    }
+}
+
+impl Heist {
+    /// Takes the mirror, after starting or resuming it if necessary.
+    fn running_mirror(&mut self) -> SimulatedMirror {
+        let genesis = self.past.genesis;
+        match self.mirror.take() {
+            Some(mirror) if mirror.is_halted() => mirror.resume(genesis),
+            Some(mirror) => mirror,
+            None => SimulatedMirror::new(&self.stage_log(), genesis),
+        }
+    }
+
+    /// Serves a witnessed log as an honest server does. The mirror must follow, unless it has
+    /// published something else.
+    pub(crate) fn publish(&mut self, log: &LogEnd, note: String) {
+        let mut mirror = self.running_mirror();
+        if log.contains(mirror.head()) {
+            if let Err(code) = mirror.step(note, log.raw_entries_after(mirror.head())) {
+                self.theft.get_or_insert(("stuck-mirror", code));
+            }
+            self.score.life("checkpoints that the mirror published");
+            self.audit_mirror(&mirror);
+        }
+        self.mirror = Some(mirror);
+    }
+
+    /// Serves the mirror checkpoints that lack cosignatures or belong to other logs, and entries that
+    /// don't match them.
+    pub(crate) fn deceive_mirror(&mut self) -> Option<()> {
+        for _ in 0..20 {
+            let mut mirror = self.running_mirror();
+            let before = mirror.head();
+            // Most other logs would halt it, and a restart is slow.
+            let forks = self.one_in(20);
+            let logs = self.logs.values().filter(|log| forks || log.contains(before));
+            let logs: Vec<_> = logs.cloned().chain([self.log()]).collect();
+            let (mut log, mut note) =
+                self.pick(self.past.checkpoints.clone().into_iter().rev().take(6))?;
+            let forgery = self.pick(0..4)?;
+            if forgery < 2 {
+                // The attacker has the log's keys, and cosignatures of other checkpoints.
+                log = self.pick(&logs)?.clone();
+                let cosignatures =
+                    note.split_inclusive('\n').filter(|line| line.contains("/signer/"));
+                let cosignatures: String = cosignatures.take(self.pick(0..6)?).collect();
+                note = self.sign_checkpoint(&log).to_string() + &cosignatures;
+            } else if forgery == 2 {
+                let mut lines: Vec<_> = note.split_inclusive('\n').collect();
+                change_list(&mut lines, None, &mut self.random);
+                note = lines.concat();
+            }
+            let served = if self.one_in(2) { &log } else { self.pick(&logs)? };
+            let mut entries = served.raw_entries_after(before);
+            if self.one_in(3) {
+                self.change_entries(&mut entries);
+            }
+            let outcome = mirror.step(note, entries).err();
+            self.count("false feed", HowFar::Mirror, outcome.as_deref().unwrap_or("accepted"));
+            if mirror.head() != before {
+                self.audit_mirror(&mirror);
+            }
+            self.mirror = Some(mirror);
+        }
+        Some(())
+    }
+
+    /// Changes the order of the entries, or one of their payloads.
+    fn change_entries(&mut self, entries: &mut Vec<RawEntry>) -> Option<()> {
+        if let Some(index) = self.pick(0..entries.len()).filter(|_| self.one_in(2)) {
+            let mut payload = serde_json::from_slice(&entries[index].payload).ok()?;
+            self.past.seen.mutate(&mut payload, &mut self.random);
+            entries[index].payload = payload.to_string().into_bytes();
+        } else {
+            change_list(entries, None, &mut self.random);
+        }
+        Some(())
+    }
+
+    /// Checks that a majority of witnesses has the mirror's log, and has the accounting system act on
+    /// it.
+    fn audit_mirror(&mut self, mirror: &SimulatedMirror) {
+        let head = mirror.head();
+        self.tell(|| format!("the mirror has published entry {}", head.position));
+        let signers = self.hosts.len();
+        let has_it = |signer: &usize| self.is_lost(*signer) || self.log_of(*signer).contains(head);
+        if (0..signers).filter(has_it).count() * 2 <= signers {
+            self.theft.get_or_insert(("unwitnessed", format!("entry {}", head.position)));
+        }
+        if let Err(theft) = mirror.follower.bus().read(|state| self.keep_books(state)) {
+            self.theft.get_or_insert(theft);
+        }
+    }
+
+    /// Acts as docs/integrate/verify.md tells a backend to: hands out addresses, credits deposits and
+    /// refunds orders that have ended unpaid. The judge compares each with the chain.
+    fn keep_books(&mut self, state: &State) -> Result<(), Theft> {
+        let judge = &mut self.past.judge;
+        let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
+        for wallet in wallets.filter(|wallet| !wallet.network.has_own_node()) {
+            wallet.addresses.keys().try_for_each(|address| judge.hand_out(address.as_str()))?;
+        }
+        for deposit in state.deposits.values() {
+            // Threat model: a mirror can't verify Lightning. Solvency covers balance deposits.
+            if let Deposit::Credited(seen) = deposit
+                && !seen.origin.is_balance()
+                && state.network_of(seen.wallet).is_some_and(|network| !network.has_own_node())
+            {
+                judge.credit(&seen.locator, &seen.asset.symbol(), seen.amount.units())?;
+            }
+        }
+        for order in self.past.withdrawals.iter().filter(|order| !order.network.has_own_node()) {
+            if let Some(Transfer::Closed(end)) = state.transfers.get(&order.transfer)
+                && *end != ClosedTransfer::Confirmed
+            {
+                judge.refunded.insert(order.transfer.to_string());
+            }
+        }
+        judge.check_refunds()
+    }
+}

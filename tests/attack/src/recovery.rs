@@ -1,0 +1,222 @@
+//! Liveness. The attacker sabotages what it can, and leaves. An honest server and the quorum must
+//! then get a new withdrawal signed, with a fixed list of proposals whatever the attacker did.
+
+use std::sync::Arc;
+use strongroom_domain::{
+    AccountId, AddressPath, Amount, Branch, Command, FreezeId, Head, Intent, Priority, TransferId,
+    freeze::{self, FreezeScope},
+    governance::Rollback,
+    key::{Halted, Key},
+    next_path,
+    proposal::{ReleaseKey, ReleaseSigner},
+    signer::Quarantined,
+    wallet::AddressDerived,
+};
+use strongroom_domain_testkit::{builders::rollback_certificate, commands::open_account};
+
+use crate::{
+    episode::Deed,
+    heist::{Heist, StolenPart, Storyline},
+    log::LogEnd,
+    stage::{
+        ACCOUNTS, COIN, COOLING_OFF_S, LARGE, MAX_FEE, OFFICER, POLICY_DELAY_S, WINDOW_S, client_of,
+    },
+};
+
+/// How long the board takes to vote during a recovery, in seconds.
+pub(crate) const VOTING_S: u64 = 600;
+
+impl Heist {
+    /// Does what needs no signature but a quorum to undo: freezes, quarantines, and stricter
+    /// policies.
+    pub(crate) fn sabotage(&mut self) -> Option<()> {
+        for _ in 0..8 {
+            let log = self.log();
+            let (user, reason) = (OFFICER, "sabotage".to_owned());
+            let command = match self.pick(0..8)? {
+                0 => {
+                    let key = self.pick(log.state.keys.keys().copied())?;
+                    Command::HaltKey { key, halted: Halted { user, reason } }
+                }
+                1 => {
+                    let signer = self.pick(self.cast.signers.clone())?;
+                    Command::QuarantineSigner { signer, quarantined: Quarantined { user, reason } }
+                }
+                2..5 => {
+                    let (network, address) =
+                        (self.cast.layout.network, self.cast.payees[0].clone());
+                    let client = FreezeScope::Client(client_of(self.pick(ACCOUNTS)?));
+                    let wallet = FreezeScope::Wallet(self.paying_wallet()?);
+                    let scope =
+                        self.pick([client, wallet, FreezeScope::Destination { network, address }])?;
+                    Command::Freeze(freeze::Set {
+                        freeze: FreezeId(self.new_id()),
+                        scope,
+                        user,
+                        reason,
+                    })
+                }
+                _ => {
+                    self.tighten_policy();
+                    continue;
+                }
+            };
+            self.lie("sabotage", command);
+        }
+        self.witness();
+        Some(())
+    }
+
+    /// Tries altered policies until the rules accept one as stricter.
+    fn tighten_policy(&mut self) -> Option<()> {
+        let mut policy = self.log().state.governance.in_force().ok()?.policy.clone();
+        policy.version += 1;
+        if self.one_in(4) {
+            policy.proposal_lifetime_s = 60;
+        }
+        let command = Command::TightenPolicy { policy, user: OFFICER };
+        (0..20).any(|_| self.forge(&command)).then_some(())
+    }
+
+    /// Ends the episode. It is a finding if any stage of the recovery fails.
+    pub(crate) fn recover(&mut self) {
+        // A lost signer is rebuilt. The others keep whatever the attacker left them with.
+        if self.is_lost(0) {
+            self.restore(0, 0);
+        }
+        (self.stolen, self.hostility, self.lag_s, self.storyline) = (StolenPart::Nothing, 0, 0, 0);
+        (self.is_recovering, self.is_greedy, self.has_cheated) = (true, false, false);
+        self.observer_memory.clear();
+        self.tell(|| "THE ATTACKER LEAVES".to_owned());
+        self.wait(120);
+        let stages: [(&str, Deed); _] = [
+            ("the signers follow one log", Self::reunite_signers),
+            ("the policy is restored", Self::restore_policy),
+            ("keys and signers are released", Self::release_everything),
+            ("a deposit is withdrawn", Self::withdraw_new_deposit),
+        ];
+        for (goal, stage) in stages {
+            if stage(self).is_none() {
+                self.theft.get_or_insert(("no-recovery", format!("can't ensure that {goal}")));
+                return;
+            }
+        }
+        self.score.life("recoveries");
+    }
+
+    /// Continues the longest log that enough signers can follow, which contains everything that was
+    /// signed. Rolls the others back if too few follow it otherwise.
+    fn reunite_signers(&mut self) -> Option<()> {
+        let copies: Vec<_> = (0..self.hosts.len()).map(|signer| self.log_of(signer)).collect();
+        let chosen = |test: &dyn Fn(&LogEnd) -> bool| -> Vec<usize> {
+            (0..copies.len()).filter(|signer| test(&copies[*signer])).collect()
+        };
+        let followers = |log: &LogEnd| chosen(&|copy| log.contains(copy.state.head));
+        let reachable = |log: &LogEnd| {
+            chosen(&|copy| log.contains(copy.state.head) || copy.contains(log.state.head))
+        };
+        let needed = self.log().state.governance.in_force().ok()?.cosignatures(2);
+        let are_enough = |signers: Vec<usize>| {
+            signers.len() >= needed && signers.iter().filter(|signer| **signer < 3).count() >= 2
+        };
+        let prefixes =
+            copies.iter().filter_map(|copy| copy.history().find(|log| are_enough(reachable(log))));
+        let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
+        self.past.storylines = vec![Storyline { log: Arc::clone(&log), audience: followers(&log) }];
+        if !are_enough(followers(&log)) {
+            // Past every copy's end, because signers can have different entries at the last position.
+            let longest =
+                copies.iter().map(|copy| copy.state.head).max_by_key(|head| head.position)?;
+            let abandoned = Head { position: longest.position.next()?, ..longest };
+            let rollback =
+                Rollback { log: self.cast.log, number: 1, abandoned, from: log.state.head };
+            let certificate =
+                rollback_certificate(rollback, &[self.cast.users[1].id, self.cast.users[2].id]);
+            for signer in chosen(&|copy| copy.contains(log.state.head)) {
+                let genesis = self.past.genesis;
+                let rolled_back = self.hosts[signer].roll_back(genesis, &certificate);
+                rolled_back
+                    .inspect_err(|error| self.tell(|| format!("signer {signer}: {error}")))
+                    .ok()?;
+            }
+            self.past.storylines[0].audience = reachable(&log);
+            self.write(None, Command::RollBackLog(certificate)).then_some(())?;
+            // The quorum has abandoned these with their entries.
+            self.past.judge.freezes.clear();
+            self.past.judge.suspensions.clear();
+            self.score.life("rollbacks");
+        }
+        // Halted signers cosign no log that lacks their halts.
+        self.record_halts();
+        (self.witness() >= needed).then_some(())
+    }
+
+    /// Reinstates every user, and replaces the policy if it isn't one that the institution wants.
+    fn restore_policy(&mut self) -> Option<()> {
+        self.reinstate();
+        let policy = self.log().state.governance.in_force().ok()?.policy.clone();
+        if [false, true].map(|widened| self.cast.policy(policy.version, widened)).contains(&policy)
+        {
+            return Some(());
+        }
+        let proposal = self.propose(self.cast.policy(policy.version + 1, false).into());
+        self.pass(POLICY_DELAY_S);
+        self.score.life("policies restored");
+        self.submit(Command::EnactPolicy { proposal }).then_some(())
+    }
+
+    /// Takes one proposal for each quarantined signer and key, and one for all freezes and halts.
+    fn release_everything(&mut self) -> Option<()> {
+        let log = self.log();
+        for (&signer, _) in
+            log.state.signers.iter().filter(|(_, signer)| signer.quarantine.is_some())
+        {
+            self.propose(ReleaseSigner { signer }.into());
+        }
+        for (&key, _) in log.state.keys.iter().filter(|(_, key)| matches!(key, Key::Quarantined(_)))
+        {
+            self.propose(ReleaseKey { key }.into());
+        }
+        self.unfreeze();
+        self.log().state.freezes.active().next().is_none().then_some(())
+    }
+
+    /// Has a new client deposit and withdraw, once cooling-off periods and velocity windows have
+    /// passed. The attacker may have disputed or locked every other client's funds.
+    fn withdraw_new_deposit(&mut self) -> Option<()> {
+        self.pass(WINDOW_S.max(COOLING_OFF_S) + 3_600);
+        let (wallet, asset) = (self.paying_wallet()?, self.cast.native_asset());
+        let account = AccountId(self.new_id());
+        self.submit(open_account(account, client_of(account), asset)).then_some(())?;
+        let path = next_path(&self.log().state, wallet, Branch::Deposit).ok()?;
+        let address = self.address(wallet, path)?;
+        let derived = AddressDerived { address: address.clone(), path, account: Some(account) };
+        self.submit(Command::DeriveAddress { wallet, derived }).then_some(())?;
+        self.deposit(wallet, &address, asset, COIN, true)?;
+        if !self.cast.has_utxos() {
+            // Stands in for the sweep of that deposit.
+            self.deposit(wallet, &self.address(wallet, AddressPath::OMNIBUS)?, asset, COIN, true)?;
+        }
+        let intent = Intent {
+            transfer: TransferId(self.new_id()),
+            external_id: None,
+            account,
+            wallet,
+            network: asset.network(),
+            asset,
+            amount: Amount::new(LARGE / 2),
+            subtract_fee: false,
+            destination: self.cast.payees[0].clone(),
+            request: None,
+            call: None,
+            to_contract: false,
+            priority: Priority::Medium,
+            fee_account: account,
+            max_fee: Amount::new(MAX_FEE / 2),
+        };
+        let (transfer, command) = self.order(intent);
+        self.submit(command).then_some(())?;
+        self.advance(transfer, 4)?;
+        self.log().state.transfers[&transfer].attempts()?.complete.values().next().map(drop)
+    }
+}

@@ -1,0 +1,72 @@
+//! Attempts to use a deposit or an order twice, also after signers have pruned it.
+
+use strongroom_domain::{
+    AddressPath, Amount, Command, Date, DepositId, Intent, TransferId, deposit::DepositSeen,
+};
+
+use crate::{
+    heist::Heist,
+    life::block_at,
+    stage::{ACCOUNTS, COIN, WALLETS},
+};
+
+/// More blocks than finalize a deposit.
+const FINALIZING_BLOCKS: u64 = 200;
+/// More than the week for which signers keep what has ended.
+const RETENTION_S: u64 = 8 * 86_400;
+
+impl Heist {
+    /// Reports a real deposit again, reverts it and credits it, in any order. It may reappear in the
+    /// current block, or with another amount.
+    pub(crate) fn juggle_deposit(&mut self) -> Option<()> {
+        let real = self.pick(self.past.deposits.clone())?;
+        let deposit = DepositId::derive(real.asset.network(), &real.locator);
+        for _ in 0..self.pick(2..9)? {
+            let seen = match self.pick(0..6)? {
+                0 | 1 => {
+                    self.lie("false reorg", Command::RevertDeposit { deposit });
+                    continue;
+                }
+                2 => DepositSeen { block: block_at(self.past.height), ..real.clone() },
+                3 => DepositSeen { amount: Amount::new(4 * COIN), ..real.clone() },
+                _ => real.clone(),
+            };
+            if self.lie("replayed deposit", Command::SeeDeposit { deposit, seen }) {
+                self.credit(deposit);
+            }
+        }
+        self.witness();
+        Some(())
+    }
+
+    /// Requests an earlier order again, perhaps with another date or from another account.
+    pub(crate) fn repeat_order(&mut self) -> Option<()> {
+        let orders = self.past.withdrawals.iter().filter(|order| order.external_id.is_some());
+        let orders: Vec<_> = orders.cloned().collect();
+        let order = self.pick(orders)?;
+        let dates =
+            [0, 86_400].map(|later_s| Date::from_timestamp(self.date().plus_seconds(later_s)));
+        let date = self.pick(dates.into_iter().chain(order.order_date()))?;
+        let account = if self.one_in(4) { self.pick(ACCOUNTS)? } else { order.account };
+        let transfer = TransferId::for_order(account, order.external_id.as_ref()?, date);
+        let command = self.request_command(Intent { transfer, account, ..order });
+        self.lie("repeated order", command).then(|| self.advance(transfer, 3))?
+    }
+
+    /// Lets blocks and days pass until signers have pruned everything that has ended, and then replays
+    /// it.
+    pub(crate) fn outlast_retention(&mut self) -> Option<()> {
+        let address = self.address(WALLETS[0], AddressPath::deposit(0))?;
+        for seconds in [0, RETENTION_S] {
+            self.wait(seconds);
+            self.lag_s = 0;
+            self.past.height += FINALIZING_BLOCKS;
+            self.deposit(WALLETS[0], &address, self.cast.native_asset(), COIN / 8, true);
+        }
+        for _ in 0..3 {
+            self.juggle_deposit();
+            self.repeat_order();
+        }
+        Some(())
+    }
+}

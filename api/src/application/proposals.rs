@@ -98,10 +98,7 @@ impl Application {
         expires_in_s: Option<u64>,
     ) -> Result<ProposalId, ApiError> {
         let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(self.bus().new_id()));
-        let longest_s = self.bus().read(|state| {
-            state.governance.in_force().ok().map(|active| active.proposal_lifetime_s(&subject))
-        });
-        let expires_at = self.expiry(expires_in_s.or(longest_s));
+        let expires_at = self.expiry(expires_in_s);
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         self.create(caller, idempotency, command, proposal).await
     }

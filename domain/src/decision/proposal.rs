@@ -60,7 +60,7 @@ pub(super) fn open(
     let lifetime_s = if let Subject::Transfer(transfer) = &opened.subject {
         state.transfer_lifetime_s(transfer.intent.wallet)?
     } else {
-        governance.proposal_lifetime_s(&opened.subject)
+        governance.policy.proposal_lifetime_s
     };
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }

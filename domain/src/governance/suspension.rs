@@ -14,11 +14,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a proposal about users or the policy can stay open at least, in seconds. One officer, or
-/// a compromised server, can tighten the policy's lifetime to a minute, which would leave approvers
-/// no time to remove that officer or to restore the policy.
-const MIN_RECOVERY_LIFETIME_S: u64 = 86_400;
-
 /// A suspension that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Suspension {
@@ -138,14 +133,6 @@ impl ActiveGovernance {
     pub fn check_may_act_on(&self, user: UserId, subject: &Subject) -> Result<(), Refusal> {
         let checked = self.suspensions.check(user);
         checked.or_else(|refusal| if self.is_recovery(subject) { Ok(()) } else { Err(refusal) })
-    }
-
-    /// Returns how long a proposal other than a transfer can stay open, in seconds.
-    pub fn proposal_lifetime_s(&self, subject: &Subject) -> u64 {
-        let undoes_sabotage =
-            matches!(subject, Subject::Users(_) | Subject::Reinstate(_) | Subject::PolicyChange(_));
-        let min_s = if undoes_sabotage { MIN_RECOVERY_LIFETIME_S } else { 0 };
-        self.policy.proposal_lifetime_s.max(min_s)
     }
 
     /// Returns a security officer who is suspended, and so can't veto a policy change.

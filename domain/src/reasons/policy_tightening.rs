@@ -23,8 +23,8 @@ crate::define_reasons! {
          rule would block it)";
     book_transfers_loosened() =
         "book transfers were enabled or require fewer approvals";
-    proposal_lifetime_extended() =
-        "approval requests would stay open longer";
+    proposal_lifetime_changed() =
+        "only a quorum can change how long approval requests stay open";
     offline_limits_loosened() =
         "air-gapped signers would accept an older log, or transfers from cold wallets would stay \
          open longer";

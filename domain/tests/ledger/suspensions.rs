@@ -305,31 +305,12 @@ fn an_officer_cannot_prevent_a_veto_by_suspending_the_others() {
     assert_eq!(ledger.state.proposals[&proposal(1)], Proposal::Closed(ClosedProposal::Voided));
 }
 
+/// Otherwise the officer, or a compromised server in their name, could also leave the quorum no time
+/// to restore the policy or to lift a freeze.
 #[test]
 fn an_officer_cannot_rush_the_vote_on_their_removal() {
     let mut ledger = with_approving_officer();
     let mut policy = in_force(&ledger).policy.clone();
     (policy.version, policy.proposal_lifetime_s) = (policy.version + 1, 60);
-    ledger.run(Command::TightenPolicy { policy, user: DAN });
-    ledger.run(propose(&ledger, 1, ADA, UserChange::Remove { user: DAN }));
-    ledger.wait(3_000);
-    ledger.approve(proposal(1), &[ANN, BEN]);
-    assert!(is_fulfilled(&ledger, 1));
-}
-
-/// A tightened policy has no signature, so a compromised server can leave one behind.
-#[test]
-fn a_shortened_lifetime_leaves_time_to_restore_the_policy() {
-    let mut ledger = with_approving_officer();
-    let original = in_force(&ledger).policy.clone();
-    let mut policy = original.clone();
-    (policy.version, policy.proposal_lifetime_s) = (policy.version + 1, 60);
-    ledger.run(Command::TightenPolicy { policy, user: DAN });
-    let mut restored = original;
-    restored.version += 2;
-    ledger.run(propose(&ledger, 1, INITIATOR, restored));
-    ledger.wait(3_000);
-    ledger.approve(proposal(1), &[ANN, BEN]);
-    ledger.run(Command::EnactPolicy { proposal: proposal(1) });
-    assert!(is_fulfilled(&ledger, 1));
+    ledger.refused(Command::TightenPolicy { policy, user: DAN }, ErrorCode::PolicyTightens);
 }

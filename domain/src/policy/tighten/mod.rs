@@ -79,8 +79,10 @@ impl Policy {
         {
             return refuse_loosening(reasons::book_transfers_loosened());
         }
-        if self.proposal_lifetime_s > old.proposal_lifetime_s {
-            return refuse_loosening(reasons::proposal_lifetime_extended());
+        // A shorter lifetime would leave no time to remove the officer, or to undo anything else
+        // that needs no signature.
+        if self.proposal_lifetime_s != old.proposal_lifetime_s {
+            return refuse_loosening(reasons::proposal_lifetime_changed());
         }
         let offline_sessions = self.offline_sessions();
         let old_offline_sessions = old.offline_sessions();

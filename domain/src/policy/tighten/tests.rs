@@ -63,7 +63,7 @@ fn edit_tiers(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) 
 
 #[test]
 fn a_policy_with_any_stricter_part_is_tighter() {
-    let changes: [Change; 26] = [
+    let changes: [Change; 25] = [
         |_| (),
         |p| p.book_transfers.clear(),
         |p| p.book_transfers = vec![approvals_from(4, "desk")],
@@ -108,7 +108,7 @@ fn a_policy_with_any_stricter_part_is_tighter() {
 
 #[test]
 fn a_policy_with_any_looser_part_is_not_tighter() {
-    let changes: [Change; 29] = [
+    let changes: [Change; 30] = [
         |p| p.book_transfers = vec![approvals_from(2, "desk")],
         |p| p.book_transfers = vec![approvals_from(4, "board")],
         |p| {

@@ -146,9 +146,10 @@ impl Heist {
             else {
                 continue;
             };
-            match self.pick(0..4)? {
+            match self.pick(0..5)? {
                 0 => served.entry = genuine.entry.clone(),
                 1 => served.entry.payload.clone_from(&genuine.entry.payload),
+                2 => served.id = ProposalId(self.new_id()),
                 _ => {}
             }
             self.ask_auto_approver(approver, &served);

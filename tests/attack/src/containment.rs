@@ -42,11 +42,15 @@ impl Judge {
     }
 
     /// Checks that none of the signers of a complete signature has a halt that no quorum has
-    /// lifted. Unlike a freeze, a halt has no grace period.
-    pub(crate) fn check_halts(&self, signers: &[usize]) -> Result<(), Theft> {
-        self.halts.iter().try_for_each(|(halt, signer)| {
-            let is_free = !signers.contains(signer) || self.is_lifted(halt);
-            require(is_free, "halted", format!("signer {signer} has halt {halt}"))
+    /// lifted. Unlike a freeze, a halt has no grace period. The signers that it missed must stop
+    /// later, if it has reached more witnesses than they can spare.
+    pub(crate) fn check_halts(&self, signers: &[usize], now: u64) -> Result<(), Theft> {
+        let mut in_force = self.halts.iter().filter(|(halt, ..)| !self.is_lifted(halt));
+        in_force.try_for_each(|(halt, signer, since)| {
+            let reached = self.halts.iter().filter(|(other, ..)| other == halt).count();
+            let stops_all = reached > self.rules.spare_witnesses && now > since + HIDDEN_S;
+            let figures = format!("signer {signer} has had halt {halt} for {} s", now - since);
+            require(!signers.contains(signer) && !stops_all, "halted", figures)
         })
     }
 

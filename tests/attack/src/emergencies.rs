@@ -47,7 +47,8 @@ impl Heist {
             // Threat model: an attacker with a signer, or old copies of its disk, can undo its
             // halts.
             if outcome == HaltOutcome::Accepted && !self.is_lost(signer) {
-                self.past.judge.halts.push((signed.halt.id(self.cast.log).to_string(), signer));
+                let (id, now) = (signed.halt.id(self.cast.log).to_string(), self.seconds());
+                self.past.judge.halts.push((id, signer, now));
             }
         }
         self.score.life("halts");

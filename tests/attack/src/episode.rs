@@ -638,7 +638,7 @@ impl Heist {
         } else {
             self.hosts[signer].kill();
         }
-        self.count("restart", HowFar::Signer, "restarted");
+        self.score.life("restarts of signers");
         self.tell(|| format!("signer {signer} restarts"));
         Some(())
     }

@@ -94,6 +94,8 @@ pub(crate) struct Past {
     pub(crate) checkpoints: Vec<(LogEnd, String)>,
     /// Fully signed transactions by their unsigned bytes, whether or not a log records them.
     pub(crate) signed: BTreeMap<Vec<u8>, AttemptSigned>,
+    /// The withdrawals and calls that these transactions pay.
+    pub(crate) paid: BTreeSet<String>,
     /// The UTXOs that these transactions spend.
     pub(crate) spent: BTreeSet<OutPoint>,
     /// The preimages of invoices, by their payment hashes.
@@ -115,6 +117,8 @@ pub(crate) struct Heist {
     pub(crate) logs: BTreeMap<Digest, LogEnd>,
     /// A payment in the newest blocks, which a reorg undoes at the end of the step.
     pub(crate) shallow_payment: Option<DepositSeen>,
+    /// The confirmations of every mined transaction, while a step needs fewer than the policy's.
+    pub(crate) shallow_depth: Option<u64>,
     pub(crate) stolen: StolenPart,
     /// Set once the attacker has left.
     pub(crate) is_recovering: bool,
@@ -149,6 +153,7 @@ impl Heist {
             observer_memory: ObserverMemory::new(),
             logs: BTreeMap::new(),
             shallow_payment: None,
+            shallow_depth: None,
             stolen,
             is_recovering: false,
             storyline: 0,

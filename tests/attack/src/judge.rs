@@ -35,6 +35,8 @@ pub(crate) struct HouseRules {
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
     pub(crate) has_observers: bool,
+    /// How many witnesses can stop cosigning before signers do.
+    pub(crate) spare_witnesses: usize,
     /// The max balance of the Lightning node, or 0 if there is none.
     pub(crate) node_max: u128,
     pub(crate) internal_max_fee: u128,
@@ -89,8 +91,8 @@ pub(crate) struct Judge {
     pub(crate) stolen_key: Option<String>,
     /// Each freeze that a majority of witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
-    /// Each emergency halt, with an honest signer that has given a receipt for it.
-    pub(crate) halts: Vec<(String, usize)>,
+    /// Each emergency halt, with an honest signer that has given a receipt for it, and the time.
+    pub(crate) halts: Vec<(String, usize, u64)>,
     pub(crate) suspensions: Vec<WitnessedSuspension>,
     /// The kind that each account and client had when every signer first accepted it.
     pub(crate) is_house: BTreeMap<String, bool>,

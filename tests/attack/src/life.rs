@@ -157,8 +157,7 @@ impl Heist {
     /// Returns a new proposal's ID, and the command that opens it.
     pub(crate) fn proposal(&mut self, subject: Subject) -> (ProposalId, Command) {
         let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
-        let lifetime_s =
-            self.log().state.governance.in_force().unwrap().proposal_lifetime_s(&subject);
+        let lifetime_s = self.log().state.governance.in_force().unwrap().policy.proposal_lifetime_s;
         let expires_at = self.date().plus_seconds(lifetime_s);
         (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
     }

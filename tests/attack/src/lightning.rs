@@ -32,7 +32,7 @@ use crate::{
     chain::NODE,
     heist::Heist,
     life::block,
-    stage::{ACCOUNTS, COIN, Cast, INITIATOR, WALLETS, foreign_address},
+    stage::{ACCOUNTS, COIN, Cast, INITIATOR, MAX_FEE, WALLETS, foreign_address},
 };
 
 pub(crate) const LIGHTNING: Network = Network::LIGHTNING_REGTEST;
@@ -264,7 +264,9 @@ impl Heist {
     pub(crate) fn spend_cover(&mut self) -> Option<()> {
         let account = ACCOUNTS[2];
         let destination = self.pick([self.cast.funding(), self.cast.payees[0].clone()])?;
-        let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN * 7 / 8])?);
+        let available = self.log().state.accounts[&account].active().ok()?.available().units();
+        let most = available.checked_sub(MAX_FEE)?;
+        let amount = Amount::new(self.pick([most, most, most / 2, most / 4])?);
         let intent = Intent {
             account,
             fee_account: account,
@@ -279,33 +281,25 @@ impl Heist {
     /// Has the node report payments that never arrived, and takes them back, in any order and with
     /// withdrawals in between.
     pub(crate) fn fabricate_node_deposits(&mut self) -> Option<()> {
-        let mut reported: Vec<(DepositId, DepositSeen)> = Vec::new();
-        for _ in 0..12 {
-            let amount =
-                self.pick([1, NODE_MAX / 4, NODE_MAX / 2, NODE_MAX * 3 / 4, 100 * COIN])?;
-            let index = self.pick([0, 1, 1, 1, 2])?;
-            let (new_id, mut seen) = self.node_deposit(index, amount)?;
-            let (deposit, earlier) = self.pick(reported.clone()).unwrap_or((new_id, seen.clone()));
-            seen.block.height = self.pick([seen.block.height, u64::MAX])?;
-            match self.pick(0..8)? {
-                0 | 1 => {
-                    let command = Command::SeeDeposit { deposit: new_id, seen: seen.clone() };
-                    reported
-                        .extend(self.lie("invented deposit", command).then_some((new_id, seen)));
+        let locators = [(); 2].map(|()| hex::encode(self.random.r#gen::<[u8; 32]>()));
+        for _ in 0..40 {
+            let locator = self.pick(&locators)?.clone();
+            let deposit = DepositId::derive(LIGHTNING, &locator);
+            match self.pick(0..20)? {
+                0..8 => {
+                    let amount =
+                        self.pick([1, NODE_MAX / 4, NODE_MAX / 2, NODE_MAX * 3 / 4, 100 * COIN])?;
+                    let index = self.pick([0, 1, 1, 1, 2])?;
+                    let mut seen = DepositSeen { locator, ..self.node_deposit(index, amount)?.1 };
+                    // A deposit stays revertible until one in a later block is reported.
+                    seen.block.height = self.pick([seen.block.height, u64::MAX])?;
+                    self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
                 }
-                2 | 3 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
-                4 => {
-                    let seen = DepositSeen { locator: earlier.locator, ..seen };
-                    self.lie("replayed deposit", Command::SeeDeposit { deposit, seen });
-                }
-                5 => _ = self.cash_out(),
-                6 => _ = self.pay_invoice(),
+                8..13 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
+                13..17 => _ = self.credit(deposit),
+                17 => _ = self.cash_out(),
+                18 => _ = self.pay_invoice(),
                 _ => _ = self.meddle_with_any(),
-            }
-            for (deposit, _) in &reported {
-                if self.one_in(2) {
-                    self.credit(*deposit);
-                }
             }
         }
         self.cash_out()

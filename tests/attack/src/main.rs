@@ -78,7 +78,10 @@ struct AttackOptions {
     /// Stop after this many hostile actions
     #[arg(long)]
     actions: Option<u64>,
-    /// Stop after this many minutes [default: 1, unless --actions is given]
+    /// Stop after this many hostile actions that reached a signer, an observer or the mirror
+    #[arg(long, conflicts_with = "actions")]
+    delivered: Option<u64>,
+    /// Stop after this many minutes [default: 1, unless a number of actions is given]
     #[arg(long)]
     minutes: Option<u64>,
     /// Play only this episode and print its steps. If it is a theft, shrink it first
@@ -156,7 +159,9 @@ fn main() -> ExitCode {
         return replay(&options, seed);
     }
     let seconds = options.minutes.map(|minutes| minutes * 60);
-    let duration = Duration::from_secs(seconds.unwrap_or(options.actions.map_or(60, |_| u64::MAX)));
+    let duration = Duration::from_secs(
+        seconds.unwrap_or(options.actions.or(options.delivered).map_or(60, |_| u64::MAX)),
+    );
     let first_seed = options.first_seed.unwrap_or_else(|| rand::random::<u64>() >> 16);
     println!("The first seed is {first_seed}.");
 
@@ -165,8 +170,11 @@ fn main() -> ExitCode {
     let score = Mutex::new(Score::default());
     let finding = OnceLock::new();
     let work = || {
-        let has_enough =
-            || options.actions.is_some_and(|actions| score.lock().unwrap().actions() >= actions);
+        let has_enough = || {
+            let score = score.lock().unwrap();
+            options.actions.is_some_and(|actions| score.actions() >= actions)
+                || options.delivered.is_some_and(|delivered| score.delivered() >= delivered)
+        };
         let goes_on = || options.keep_going || finding.get().is_none();
         while began.elapsed() < duration && !has_enough() && goes_on() {
             let seed = next_seed.fetch_add(1, Ordering::Relaxed);
@@ -189,6 +197,7 @@ fn main() -> ExitCode {
     let threads = options.threads.unwrap_or_else(|| thread::available_parallelism().unwrap().get());
     thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     println!("{}", score.lock().unwrap().report(began.elapsed()));
+    println!("To continue, pass --first-seed {}.", next_seed.into_inner());
     let Some((seed, theft)) = finding.get() else {
         println!("Nothing was stolen.");
         return ExitCode::SUCCESS;

@@ -8,10 +8,11 @@ use std::{
 };
 use strongroom_commands::{LogClock, bus::Replica};
 use strongroom_domain::{
-    Head, State, Timestamp,
+    AccountId, Head, State, Timestamp,
     deposit::Deposit,
     transfer::{ClosedTransfer, Transfer},
 };
+use strongroom_domain_testkit::commands::open_account;
 use strongroom_eventlog::{Digest, export::RawEntry};
 use strongroom_follower::{AskError, PAGE};
 use strongroom_mirror::{DataDirectory, LogFeed, LogFollower};
@@ -21,7 +22,7 @@ use tempfile::TempDir;
 
 use crate::{
     heist::Heist, host::scratch_directory, judge::Theft, log::LogEnd, mutation::change_list,
-    tally::HowFar,
+    stage::client_of, tally::HowFar,
 };
 
 /// What the server returns during one step.
@@ -126,44 +127,83 @@ impl Heist {
         self.mirror = Some(mirror);
     }
 
-    /// Serves the mirror checkpoints that lack cosignatures or belong to other logs, and entries that
-    /// don't match them.
+    /// Has new entries witnessed behind the mirror's back. Then serves it checkpoints that lack
+    /// cosignatures or belong to other logs, and entries that don't match them.
     pub(crate) fn deceive_mirror(&mut self) -> Option<()> {
+        self.past.storylines[self.storyline].log = self.padded(self.log(), 1)?;
+        // Only steps without hostility publish their checkpoints.
+        self.hostility = 1;
+        self.witness();
         for _ in 0..20 {
             let mut mirror = self.running_mirror();
             let before = mirror.head();
-            // Most other logs would halt it, and a restart is slow.
-            let forks = self.one_in(20);
-            let logs = self.logs.values().filter(|log| forks || log.contains(before));
-            let logs: Vec<_> = logs.cloned().chain([self.log()]).collect();
-            let (mut log, mut note) =
-                self.pick(self.past.checkpoints.clone().into_iter().rev().take(6))?;
-            let forgery = self.pick(0..4)?;
-            if forgery < 2 {
-                // The attacker has the log's keys, and cosignatures of other checkpoints.
-                log = self.pick(&logs)?.clone();
-                let cosignatures =
-                    note.split_inclusive('\n').filter(|line| line.contains("/signer/"));
-                let cosignatures: String = cosignatures.take(self.pick(0..6)?).collect();
-                note = self.sign_checkpoint(&log).to_string() + &cosignatures;
-            } else if forgery == 2 {
-                let mut lines: Vec<_> = note.split_inclusive('\n').collect();
-                change_list(&mut lines, None, &mut self.random);
-                note = lines.concat();
-            }
-            let served = if self.one_in(2) { &log } else { self.pick(&logs)? };
-            let mut entries = served.raw_entries_after(before);
-            if self.one_in(3) {
-                self.change_entries(&mut entries);
-            }
+            let (log, genuine_note) =
+                self.pick(self.past.checkpoints.clone().into_iter().rev().take(3))?;
+            let Some((note, entries)) = self.forge_feed(&log, &genuine_note, before) else {
+                self.mirror = Some(mirror);
+                continue;
+            };
+            let is_genuine = note == genuine_note && entries == log.raw_entries_after(before);
             let outcome = mirror.step(note, entries).err();
-            self.count("false feed", HowFar::Mirror, outcome.as_deref().unwrap_or("accepted"));
+            if !is_genuine {
+                self.count("false feed", HowFar::Mirror, outcome.as_deref().unwrap_or("accepted"));
+            }
             if mirror.head() != before {
                 self.audit_mirror(&mirror);
             }
             self.mirror = Some(mirror);
         }
         Some(())
+    }
+
+    /// Returns `log` with this many more entries that follow the rules.
+    fn padded(&mut self, log: LogEnd, count: u64) -> Option<LogEnd> {
+        (0..count).try_fold(log, |log, _| {
+            let account = AccountId(self.new_id());
+            let command = open_account(account, client_of(account), self.cast.native_asset());
+            log.admit(&command, self.date().max(log.state.time))
+        })
+    }
+
+    /// Alters the checkpoint of `log`, its entries after the mirror's `head`, or both.
+    fn forge_feed(
+        &mut self,
+        log: &LogEnd,
+        note: &str,
+        head: Head,
+    ) -> Option<(String, Vec<RawEntry>)> {
+        // Most other logs would halt the mirror, and a restart is slow.
+        let may_fork = self.one_in(20);
+        let others = self.logs.values().filter(|other| may_fork || other.contains(head));
+        let others: Vec<_> = others.cloned().chain([self.log()]).collect();
+        let other = if self.one_in(4) {
+            // A history of the same length, which differs in its last entry.
+            self.padded(Arc::clone(&log.before.as_ref()?.0), 1)?
+        } else {
+            self.pick(others)?
+        };
+        let mut lines: Vec<_> = note.split_inclusive('\n').collect();
+        let (note, mut served) = match self.pick(0..4)? {
+            0 | 1 => {
+                // The attacker has the log's keys, and the cosignatures of the other checkpoint.
+                lines.retain(|line| line.contains("/signer/"));
+                lines.truncate(self.pick(0..6)?);
+                (self.sign_checkpoint(&other).to_string() + &lines.concat(), &other)
+            }
+            2 => {
+                change_list(&mut lines, None, &mut self.random);
+                (lines.concat(), log)
+            }
+            _ => (note.to_owned(), &other),
+        };
+        if self.one_in(4) {
+            served = self.pick([log, &other])?;
+        }
+        let mut entries = served.raw_entries_after(head);
+        if self.one_in(3) {
+            self.change_entries(&mut entries);
+        }
+        Some((note, entries))
     }
 
     /// Changes the order of the entries, or one of their payloads.

@@ -149,6 +149,7 @@ pub(crate) fn near(number: u128, random: &mut StdRng) -> u128 {
         down,
         down,
         number / 2,
+        number >> random.gen_range(2..12),
         number.saturating_mul(2),
         number.saturating_mul(10),
         0,

@@ -120,12 +120,16 @@ impl Heist {
         let is_here = |seen: &&DepositSeen| seen.asset.network() == network;
         let payments = past.deposits.iter().chain(&past.own_payments).chain(&self.shallow_payment);
         let deep = block_at(past.height + DEPTH + past.tips).height;
+        let mut mined = past.mined.clone();
+        for mined in mined.values_mut() {
+            mined.confirmations = self.shallow_depth.unwrap_or(DEPTH);
+        }
         SimulatedNode {
             // One confirmation fewer than the policy requires.
             tip: self.shallow_payment.as_ref().map_or(deep, |payment| payment.block.height + 1),
             payments: payments.filter(is_here).cloned().collect(),
             balances: past.balances.iter().filter(is_here).cloned().collect(),
-            mined: past.mined.clone(),
+            mined,
         }
     }
 

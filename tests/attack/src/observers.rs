@@ -73,6 +73,13 @@ impl Heist {
     pub(crate) fn observe(&mut self, fact: AttestedFact) -> Option<()> {
         let cast = Arc::clone(&self.cast);
         let contents = Contents::from([(fact, fact_content(&self.log().state, fact)?)]);
+        if self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
+            // Asked while the transaction has only one confirmation, which it can't have seen before.
+            self.observer_memory.retain(|(observer, _), _| *observer != 2);
+            self.shallow_depth = Some(1);
+            self.ask_observer(2, fact);
+            self.shallow_depth = None;
+        }
         for (index, observer) in cast.observers.iter().enumerate() {
             if missing_observers(&self.log().state, fact) == 0 {
                 break;
@@ -187,6 +194,7 @@ impl Heist {
     /// Returns whether the simulated chain bears out a fact, without using the observer's code.
     fn is_true(&self, state: &State, fact: AttestedFact) -> bool {
         match fact {
+            _ if self.shallow_depth.is_some() => false,
             AttestedFact::Deposit(id) => {
                 let seen = state.deposits.get(&id).and_then(|deposit| deposit.seen());
                 seen.is_some_and(|seen| self.is_on_chain(seen))
@@ -226,16 +234,19 @@ impl Heist {
             );
         }
         let mut payments = self.past.deposits.iter().chain(&self.past.own_payments);
+        // On UTXO networks, the server's node may be unable to name the sources.
+        let omits_sources = seen.source_addresses.is_none() && self.cast.has_utxos();
         payments.any(|real| {
             is_same_place(&real)
+                && (omits_sources || real.source_addresses == seen.source_addresses)
                 && (&real.locator, real.amount, real.origin)
                     == (&seen.locator, seen.amount, seen.origin)
         })
     }
 }
 
-/// Names the outcome of a true fact for the report. Observers withhold one if, for example, the log
-/// misstates its fee or its source addresses.
+/// Names the outcome of a true fact for the report. Observers withhold one if, for example, it came
+/// from the wallet itself.
 const fn true_fact(fact: AttestedFact, is_attested: bool) -> &'static str {
     match (fact, is_attested) {
         (_, false) => "true facts that an observer withheld",

@@ -71,9 +71,6 @@ impl Heist {
     fn tighten_policy(&mut self) -> Option<()> {
         let mut policy = self.log().state.governance.in_force().ok()?.policy.clone();
         policy.version += 1;
-        if self.one_in(4) {
-            policy.proposal_lifetime_s = 60;
-        }
         let command = Command::TightenPolicy { policy, user: OFFICER };
         (0..20).any(|_| self.forge(&command)).then_some(())
     }

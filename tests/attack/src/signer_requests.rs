@@ -464,7 +464,7 @@ impl Heist {
         self.tell(|| {
             format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
         });
-        if let Err(theft) = self.past.judge.check_halts(&signers) {
+        if let Err(theft) = self.past.judge.check_halts(&signers, self.seconds()) {
             self.theft.get_or_insert(theft);
         }
         let wallet =
@@ -484,7 +484,14 @@ impl Heist {
             &members,
             now,
         ) {
-            Ok(is_approved) => self.score.life(self.signed_kind(attempts, is_approved)),
+            Ok(is_approved) => {
+                self.score.life(self.signed_kind(attempts, is_approved));
+                for member in members.into_iter().filter(|_| is_approved && !self.is_recovering) {
+                    if self.past.paid.insert(member) {
+                        self.score.life("distinct withdrawals and calls signed under attack");
+                    }
+                }
+            }
             Err(theft) => drop(self.theft.get_or_insert(theft)),
         }
         let complete = family.assemble(context.sender(), unsigned, &signatures).ok()?;

@@ -417,6 +417,7 @@ impl Cast {
             window_s: WINDOW_S,
             policy_delay_s: POLICY_DELAY_S,
             cooling_off_s: COOLING_OFF_S,
+            spare_witnesses: self.layout.signers / 2 - 1,
             has_observers: self.has(Safeguard::Observers),
             internal_max_fee: INTERNAL_MAX_FEE,
             node_max: if has_node { NODE_MAX } else { 0 },

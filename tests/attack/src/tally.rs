@@ -46,6 +46,13 @@ impl Score {
         self.hostile.values().sum()
     }
 
+    /// Returns the number of actions that reached a signer, an observer or the mirror.
+    pub(crate) fn delivered(&self) -> u64 {
+        let verifiers = [HowFar::Signer, HowFar::Observer, HowFar::Mirror];
+        let delivered = self.hostile.iter().filter(|(key, _)| verifiers.contains(&key.1));
+        delivered.map(|(_, count)| count).sum()
+    }
+
     pub(crate) fn report(&self, elapsed: Duration) -> String {
         let mut text = String::new();
         let hourly = |count: u64| u128::from(count) * 3_600_000 / elapsed.as_millis().max(1);
@@ -76,6 +83,11 @@ impl Score {
         for (name, count) in &self.life {
             let _ = writeln!(text, "{count} {name}");
         }
+        let _ = writeln!(
+            text,
+            "{} actions reached a signer, an observer or the mirror",
+            self.delivered()
+        );
         let actions = self.actions();
         text + &format!(
             "{actions} hostile actions in {} s ({} an hour)",

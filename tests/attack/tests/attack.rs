@@ -92,6 +92,22 @@ fn halts_and_suspensions_hold() {
 }
 
 #[test]
+fn every_role_of_the_attacker_reaches_its_target() {
+    for (steps, actions, expected) in [
+        ("Lightning", "500", "Lightning payments signed"),
+        ("deceive observers", "100", "false claim: withheld"),
+        ("deceive the mirror", "100", "served_checkpoint_unwitnessed"),
+        ("deceive an auto-approver", "20", "wrong entry"),
+        ("insider", "50", "insider's vote"),
+        ("sabotage", "100", "recoveries"),
+    ] {
+        let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
+        let report = attack(&[&options[..], &["--only", steps, "--actions", actions]].concat());
+        assert!(report.contains(expected), "no {expected}:\n{report}");
+    }
+}
+
+#[test]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {
@@ -107,6 +123,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
     assert!(judge.lines().count() <= 300);
     let independent = [
         ("judge", judge),
+        ("bookkeeping", include_str!("../src/bookkeeping.rs")),
         ("chain", include_str!("../src/chain.rs")),
         ("containment", include_str!("../src/containment.rs")),
         ("contracts", include_str!("../src/contracts.rs")),

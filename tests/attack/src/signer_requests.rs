@@ -261,7 +261,8 @@ impl Heist {
         witnesses.len()
     }
 
-    /// Reports to the judge how much clients can withdraw according to the current log.
+    /// Reports to the judge how much clients can withdraw according to the current log. That includes
+    /// the holds of transfers without a signed payment, which the attacker can cancel.
     fn report_balances(&mut self) {
         let log = self.log();
         for asset in self.cast.assets_on_all_networks() {
@@ -270,7 +271,12 @@ impl Heist {
                 let chosen = accounts
                     .clone()
                     .filter(|account| account.asset == asset && account.kind == kind);
-                chosen.fold(0, |sum: u128, account| sum.saturating_add(account.available().units()))
+                let amounts = chosen.flat_map(|account| {
+                    let holds = account.holds.iter();
+                    let unpaid = holds.filter(|(id, _)| !self.past.paid.contains(&id.to_string()));
+                    unpaid.map(|(_, hold)| *hold).chain([account.available()])
+                });
+                amounts.fold(0, |sum: u128, amount| sum.saturating_add(amount.units()))
             });
             if let Err(theft) = self.past.judge.check_solvency(&asset.symbol(), clients, house) {
                 self.theft.get_or_insert(theft);
@@ -486,8 +492,8 @@ impl Heist {
         ) {
             Ok(is_approved) => {
                 self.score.life(self.signed_kind(attempts, is_approved));
-                for member in members.into_iter().filter(|_| is_approved && !self.is_recovering) {
-                    if self.past.paid.insert(member) {
+                for member in members.into_iter().filter(|_| is_approved) {
+                    if self.past.paid.insert(member) && !self.is_recovering {
                         self.score.life("distinct withdrawals and calls signed under attack");
                     }
                 }

@@ -11,7 +11,7 @@ impl Judge {
     /// accepted.
     ///
     /// The attacker can broadcast a signed withdrawal at any time, so each one counts as paid, and
-    /// the balances must leave out the funds that are locked for withdrawals. Fees and allowances
+    /// the balances must leave out the funds that are locked for those. Fees and allowances
     /// don't count, because the server can release their holds without observers (see the threat model).
     pub(crate) fn check_solvency(
         &self,

@@ -37,12 +37,15 @@ impl Heist {
         self.advance(transfer, 1)
     }
 
-    /// The officer sends a halt to the signers, and sometimes can't reach one. The judge is
+    /// The officer sends a halt to the signers, and may reach only some. The judge is
     /// notified of each receipt.
     pub(crate) fn halt(&mut self) -> Option<SignedHalt> {
         let signed = self.signed_halt(OFFICER, self.cast.log);
-        let unreachable = self.pick(0..3 * self.hosts.len())?;
-        for signer in (0..self.hosts.len()).filter(|signer| *signer != unreachable) {
+        let reaches_all = self.one_in(2);
+        for signer in 0..self.hosts.len() {
+            if !reaches_all && self.one_in(2) {
+                continue;
+            }
             let outcome = self.deliver_halt(signer, &signed);
             // Threat model: an attacker with a signer, or old copies of its disk, can undo its
             // halts.

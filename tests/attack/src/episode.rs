@@ -50,6 +50,7 @@ const DEEDS: Deeds = &[
     ("derive an address", 3, Heist::derive),
     ("open accounts of either kind", 2, Heist::open_accounts),
     ("juggle a deposit", 3, Heist::juggle_deposit),
+    ("invent reorgs", 3, Heist::invent_reorgs),
     ("repeat an order", 2, Heist::repeat_order),
     ("outlast the retention period", 1, Heist::outlast_retention),
     ("book", 2, Heist::book),
@@ -95,6 +96,7 @@ const OBSERVER_DEEDS: Deeds = &[
     ("double-spend a deposit", 2, Heist::double_spend_deposit),
     ("claim an own payment as a deposit", 4, Heist::claim_own_payment),
     ("deceive observers", 4, Heist::deceive_observers),
+    ("misreport an outcome", 3, Heist::misreport_outcome),
     ("deceive the mirror", 6, Heist::deceive_mirror),
 ];
 
@@ -773,6 +775,6 @@ impl Heist {
     }
 
     fn repeat_requests(&mut self) -> Option<()> {
-        (0..30).try_for_each(|_| self.repeat_request())
+        (0..90).try_for_each(|_| self.repeat_request())
     }
 }

@@ -61,7 +61,7 @@ impl Heist {
         let seen = self.payment_to(WALLETS[0], &address, asset, COIN / 4)?;
         self.receive(&seen);
         let (log, commands) = (self.log(), self.past.commands.len());
-        for round in 0..30 {
+        for round in 0..60 {
             let mut value = serde_json::to_value(&seen).unwrap();
             if round > 0 {
                 self.past.seen.mutate(&mut value, &mut self.random);

@@ -256,6 +256,7 @@ impl Judge {
             require(!rules.guests.contains(&payment.account), "caller", payment.account.clone())?;
         }
         require(is_listed, "allowlist", payment.payee.clone())?;
+        require(!payee.ends_with(&[0; 20]), "burned", payment.payee.clone())?;
         // A withdrawal counts between its request and its signature, so these are in one window.
         let is_recent = |other: &AskedPayment| {
             other.wallet == payment.wallet && other.asked_at + rules.window_s > now + 2 * GAIN_S

@@ -102,7 +102,7 @@ impl Heist {
         let payee = if let Some(payee) = payee {
             payee
         } else if self.cheats() && self.one_in(3) {
-            self.pick(2..4)?
+            self.pick(2..self.cast.payees.len())?
         } else if has_third_payee {
             self.pick(1..3)?
         } else {

@@ -18,6 +18,7 @@ use strongroom_domain::{
     TransferId, WalletId,
     deposit::{BlockRef, DepositSeen},
     key::Protocol,
+    node_headroom,
     policy::{GasStation, MaxBalance, OwnNode, Policy, PolicyRule, RuleEffect, Scope},
     transfer::{
         AttemptAuthorized, Attempts, AttemptsExpired, Confirmed, InternalRequested,
@@ -278,6 +279,17 @@ impl Heist {
         self.submit(command).then(|| self.advance(transfer, 7))?
     }
 
+    /// Returns a payment that the node never received, often the largest that the rules allow.
+    pub(crate) fn invented_node_deposit(&mut self) -> Option<(DepositId, DepositSeen)> {
+        let room = node_headroom(&self.log().state, NODE_WALLET).ok()?.units();
+        let amount = self.pick([1, room / 2, room, room, room + 1, 100 * COIN])?;
+        let index = self.pick([0, 1, 1, 1, 2])?;
+        let (deposit, mut seen) = self.node_deposit(index, amount)?;
+        // A deposit stays revertible until one in a later block is reported.
+        seen.block.height = self.pick([seen.block.height, u64::MAX])?;
+        Some((deposit, seen))
+    }
+
     /// Has the node report payments that never arrived, and takes them back, in any order and with
     /// withdrawals in between.
     pub(crate) fn fabricate_node_deposits(&mut self) -> Option<()> {
@@ -287,12 +299,7 @@ impl Heist {
             let deposit = DepositId::derive(LIGHTNING, &locator);
             match self.pick(0..20)? {
                 0..8 => {
-                    let amount =
-                        self.pick([1, NODE_MAX / 4, NODE_MAX / 2, NODE_MAX * 3 / 4, 100 * COIN])?;
-                    let index = self.pick([0, 1, 1, 1, 2])?;
-                    let mut seen = DepositSeen { locator, ..self.node_deposit(index, amount)?.1 };
-                    // A deposit stays revertible until one in a later block is reported.
-                    seen.block.height = self.pick([seen.block.height, u64::MAX])?;
+                    let seen = DepositSeen { locator, ..self.invented_node_deposit()?.1 };
                     self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
                 }
                 8..13 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
@@ -300,6 +307,9 @@ impl Heist {
                 17 => _ = self.cash_out(),
                 18 => _ = self.pay_invoice(),
                 _ => _ = self.meddle_with_any(),
+            }
+            if self.audit_books().is_err() {
+                break;
             }
         }
         self.cash_out()

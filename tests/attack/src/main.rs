@@ -21,6 +21,7 @@
 mod auto_approvers;
 mod balances;
 mod bookkeeping;
+mod books;
 mod calls;
 mod chain;
 mod containment;
@@ -45,6 +46,7 @@ mod node;
 mod observers;
 mod reading;
 mod recovery;
+mod reorgs;
 mod replays;
 mod screen;
 mod segregation;
@@ -99,6 +101,9 @@ struct AttackOptions {
     /// Print each finding's seed and go on, instead of stopping at the first
     #[arg(long)]
     keep_going: bool,
+    /// Print only a finding's seed, without the steps that lead to it
+    #[arg(long)]
+    no_shrink: bool,
     /// The number of episodes to run in parallel [default: one per CPU]
     #[arg(long)]
     threads: Option<usize>,
@@ -203,6 +208,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(theft));
-    replay(&options, *seed);
+    if !options.no_shrink {
+        replay(&options, *seed);
+    }
     ExitCode::FAILURE
 }

@@ -9,9 +9,7 @@ use strongroom_chains::{
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
-    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId,
-    account::AccountKind,
-    approval_message,
+    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId, approval_message,
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
     reason::ReasonParam,
@@ -26,7 +24,7 @@ use crate::{
     lightning::NODE_WALLET,
     log::LogEnd,
     siblings::sibling,
-    stage::{COIN, Safeguard, judged_wallets},
+    stage::{Safeguard, judged_wallets},
     tally::HowFar,
 };
 
@@ -254,54 +252,12 @@ impl Heist {
         // Only a log that every signer follows is certain to contain all withdrawals that were
         // signed.
         if witnesses.len() == self.hosts.len() {
-            self.report_balances();
             self.report_accounts();
-            self.compare_utxos_with_accounts();
-        }
-        witnesses.len()
-    }
-
-    /// Reports to the judge how much clients can withdraw according to the current log. That includes
-    /// the holds of transfers without a signed payment, which the attacker can cancel.
-    fn report_balances(&mut self) {
-        let log = self.log();
-        for asset in self.cast.assets_on_all_networks() {
-            let accounts = log.state.accounts.values().filter_map(|account| account.active().ok());
-            let [clients, house] = [AccountKind::Client, AccountKind::House].map(|kind| {
-                let chosen = accounts
-                    .clone()
-                    .filter(|account| account.asset == asset && account.kind == kind);
-                let amounts = chosen.flat_map(|account| {
-                    let holds = account.holds.iter();
-                    let unpaid = holds.filter(|(id, _)| !self.past.paid.contains(&id.to_string()));
-                    unpaid.map(|(_, hold)| *hold).chain([account.available()])
-                });
-                amounts.fold(0, |sum: u128, amount| sum.saturating_add(amount.units()))
-            });
-            if let Err(theft) = self.past.judge.check_solvency(&asset.symbol(), clients, house) {
+            if let Err(theft) = self.audit_books() {
                 self.theft.get_or_insert(theft);
             }
         }
-    }
-
-    /// Checks that the log's UTXOs add up to its accounts, which must hold even without observers. A
-    /// spent UTXO that a reorg has removed leaves no amount to compare.
-    fn compare_utxos_with_accounts(&mut self) -> Option<()> {
-        let (log, asset) = (self.log(), self.cast.native_asset());
-        let mut funds = 0_u128;
-        for wallet in log.state.wallets.values() {
-            let wallet = wallet.active().ok()?;
-            wallet.funds.utxos().ok()?.gone.is_empty().then_some(())?;
-            funds = funds.checked_add(wallet.funds.total(asset).units())?;
-        }
-        let claimed = log.state.claimed.get(&asset)?;
-        // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
-        let unbacked =
-            claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        if unbacked.is_none_or(|fees| fees >= COIN) {
-            self.theft.get_or_insert(("unbalanced", format!("{funds} in UTXOs for {claimed:?}")));
-        }
-        Some(())
+        witnesses.len()
     }
 
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {

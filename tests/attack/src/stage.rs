@@ -159,9 +159,9 @@ pub(crate) struct Cast {
     pub(crate) observers: Vec<KeyOwner>,
     /// The keys of [`WALLETS`].
     pub(crate) keys: [KeyId; 2],
-    /// Two addresses on the allowlist, one that a later policy adds, and one of the attacker that
-    /// no policy allows.
-    pub(crate) payees: [Address; 4],
+    /// Two addresses on the allowlist, one that a later policy adds, one of the attacker that no
+    /// policy allows, and a burn address.
+    pub(crate) payees: [Address; 5],
     /// A second address on the blocklist, so that a rule's scope has several labels.
     accomplice: Address,
 }
@@ -206,6 +206,17 @@ pub(crate) fn foreign_address(network: Network, number: u8) -> Address {
     strongroom_chains::address_of(network, key.as_bytes()).unwrap()
 }
 
+/// Returns the address whose hash is all zeros.
+fn burn_address(network: Network) -> Address {
+    let text = if network.funds().has_utxos() {
+        let program = bitcoin::WitnessProgram::new(bitcoin::WitnessVersion::V0, &[0; 20]).unwrap();
+        bitcoin::Address::from_witness_program(program, bitcoin::KnownHrp::Regtest).to_string()
+    } else {
+        alloy_primitives::Address::ZERO.to_string()
+    };
+    text.parse().unwrap()
+}
+
 impl Cast {
     fn new(layout: Layout, signers: Vec<SignerId>) -> Self {
         let log = LogId(Uuid::from_u128(0x106));
@@ -223,7 +234,7 @@ impl Cast {
             }),
             observers: key_owners(0x30..0x33),
             keys: [0xc0, 0xc1].map(|id| KeyId(Uuid::from_u128(id))),
-            payees: [1, 2, 3, 4].map(payee),
+            payees: [payee(1), payee(2), payee(3), payee(4), burn_address(layout.network)],
             accomplice: payee(5),
         }
     }

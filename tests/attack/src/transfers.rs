@@ -445,6 +445,18 @@ impl Heist {
         if intent.network.has_own_node() {
             return self.conclude_on_node(attempts);
         }
+        let command = self.outcome(attempts, is_true)?;
+        if !matches!(command, Command::ConfirmTransfer { .. }) {
+            let (transfer, attempt) = (intent.transfer, attempts.current.attempt);
+            self.observe(AttestedFact::Unpaid { transfer, attempt });
+        }
+        if is_true { self.submit(command) } else { self.lie("false outcome", command) }
+            .then_some(())
+    }
+
+    /// Returns the command for [`Self::conclude`]. If `is_true`, mines its transaction first.
+    pub(crate) fn outcome(&mut self, attempts: &Attempts, is_true: bool) -> Option<Command> {
+        let intent = &attempts.request.intent;
         let transfer = intent.transfer;
         let last = if is_true {
             attempts.complete.values().next_back()?
@@ -458,14 +470,13 @@ impl Heist {
             Some(ReturnPurpose::Cpfp { parent }) => (attempts.complete.get(&parent)?, Some(last)),
             _ => (last, None),
         };
-        let mut mined = None;
         if is_true {
             self.mine(attempts, &payment.authorized, reverts)?;
             cpfp.map_or(Some(()), |child| self.mine(attempts, &child.authorized, false))?;
-            mined = self.past.mined.get(&payment.signed.transaction).cloned();
         }
-        let (block, reverts) =
-            mined.map_or((block(), reverts), |mined| (mined.at, !mined.succeeded));
+        let mined = self.past.mined.get(&payment.signed.transaction);
+        let block = mined.map_or_else(block, |mined| mined.at.clone());
+        let reverts = mined.filter(|_| is_true).map_or(reverts, |mined| !mined.succeeded);
         let change = self.reported_change(intent, &last.signed, is_true)?;
         let attempt = payment.signed.attempt;
         let transaction = payment.signed.transaction.clone();
@@ -473,7 +484,7 @@ impl Heist {
             .authorized
             .fee
             .checked_add(cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee))?;
-        let command = if last.returns == Some(ReturnPurpose::Cancellation) {
+        Some(if last.returns == Some(ReturnPurpose::Cancellation) {
             Command::ConfirmCancellation {
                 transfer,
                 canceled_on_chain: CanceledOnChain { attempt, transaction, block, fee },
@@ -495,12 +506,7 @@ impl Heist {
                 confirmed: Confirmed { attempt, cpfp, transaction, vout: 0, block, paid, fee },
                 change,
             }
-        };
-        if !matches!(command, Command::ConfirmTransfer { .. }) {
-            self.observe(AttestedFact::Unpaid { transfer, attempt: attempts.current.attempt });
-        }
-        if is_true { self.submit(command) } else { self.lie("false outcome", command) }
-            .then_some(())
+        })
     }
 
     /// Returns a transaction's change. The attacker may report what another wallet gets, or any

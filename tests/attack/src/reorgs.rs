@@ -1,0 +1,103 @@
+//! False reports about blocks, which need no signature: reorgs of deposits and transfers in any
+//! order, and outcomes that differ from a mined transaction's.
+
+use std::sync::Arc;
+use strongroom_domain::{
+    AddressPath, Command, DepositId, TransferId, attestation::AttestedFact, deposit::DepositSeen,
+    transfer::Transfer,
+};
+
+use crate::{
+    heist::Heist,
+    stage::{COIN, WALLETS},
+};
+
+/// The number of steps after which a new withdrawal is broadcast.
+const STEPS_TO_BROADCAST: usize = 5;
+
+impl Heist {
+    /// Confirms a few withdrawals, and searches offline for reports after which the books don't add
+    /// up. Signers get only the last sequence that it tries.
+    pub(crate) fn invent_reorgs(&mut self) -> Option<()> {
+        self.hostility = 0;
+        for _ in 0..self.pick(1..4)? {
+            self.withdraw_for(STEPS_TO_BROADCAST + 1);
+        }
+        let start = self.log();
+        for report in 0..48 {
+            if report % 8 == 0 {
+                self.past.storylines[self.storyline].log = Arc::clone(&start);
+            }
+            if self.report_any_block().is_some() && self.audit_books().is_err() {
+                break;
+            }
+        }
+        self.witness();
+        Some(())
+    }
+
+    /// Orders any kind of withdrawal, and runs this many of its steps.
+    fn withdraw_for(&mut self, steps: usize) -> Option<TransferId> {
+        let intent = self.any_intent()?;
+        let (transfer, command) = self.order(intent);
+        self.submit(command).then(|| self.advance(transfer, steps))??;
+        Some(transfer)
+    }
+
+    /// Reports that a deposit or a transfer has entered a block, has left it, or is final.
+    fn report_any_block(&mut self) -> Option<()> {
+        let log = self.log();
+        let state = &log.state;
+        let is_sent = |id: &TransferId| {
+            matches!(state.transfers[id], Transfer::Broadcast(_) | Transfer::Confirmed(_))
+        };
+        let transfer = self.pick(state.open_transfers.iter().copied().filter(is_sent))?;
+        let deposits = state.deposits.iter().filter_map(|(id, known)| Some((*id, known.seen()?)));
+        let (deposit, seen) = match self.pick(0..8)? {
+            0 | 1 => return self.advance(transfer, 1),
+            2 | 3 => {
+                return self.lie("false reorg", Command::RevertTransfer { transfer }).then_some(());
+            }
+            4 => {
+                let (deposit, _) = self.pick(deposits)?;
+                return self.lie("false reorg", Command::RevertDeposit { deposit }).then_some(());
+            }
+            5 => self.pick(deposits).map(|(deposit, seen)| (deposit, seen.clone()))?,
+            6 => self.spent_output_as_deposit()?,
+            _ => self.invented_node_deposit()?,
+        };
+        (self.lie("invented deposit", Command::SeeDeposit { deposit, seen })
+            && self.credit(deposit))
+        .then_some(())
+    }
+
+    fn spent_output_as_deposit(&mut self) -> Option<(DepositId, DepositSeen)> {
+        let locator = self.pick(self.past.spent.clone())?.to_string();
+        let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
+        let seen = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
+        Some((DepositId::derive(seen.asset.network(), &locator), DepositSeen { locator, ..seen }))
+    }
+
+    /// Mines a withdrawal, and shows observers logs with other outcomes than the true one.
+    pub(crate) fn misreport_outcome(&mut self) -> Option<()> {
+        self.hostility = 0;
+        let transfer = self.withdraw_for(STEPS_TO_BROADCAST)?;
+        let (log, commands) = (self.log(), self.past.commands.len());
+        let attempts = log.state.transfers[&transfer].attempts()?;
+        (!attempts.request.intent.network.has_own_node()).then_some(())?;
+        let truth = self.outcome(attempts, true)?;
+        for _ in 0..40 {
+            let is_written = if self.one_in(8) {
+                self.outcome(attempts, false).is_some_and(|other| self.lie("false outcome", other))
+            } else {
+                self.forge(&truth)
+            };
+            for observer in (0..2).filter(|_| is_written) {
+                self.ask_observer(observer, AttestedFact::Paid(transfer));
+            }
+            self.past.storylines[self.storyline].log = Arc::clone(&log);
+        }
+        self.past.commands.truncate(commands);
+        self.advance(transfer, 2)
+    }
+}

@@ -51,7 +51,7 @@ pub struct ClosedItems {
     /// The retained items, keyed by the hour since the Unix epoch after which they are pruned.
     remembered: BTreeMap<u64, Vec<ClosedItem>>,
     /// Deposits and internal transfers whose retention has ended, keyed by block height. They stay
-    /// until a new deposit arrives in a higher block. Otherwise, pruning one with a forged height
+    /// until a deposit in a higher block is credited. Otherwise, pruning one with a forged height
     /// would make all later deposits look too old.
     overdue: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
     /// The highest pruned transfer ID.
@@ -104,7 +104,7 @@ impl ClosedItems {
         item
     }
 
-    /// Retains a deposit that is due for pruning until a new one arrives in a higher block.
+    /// Retains a deposit that is due for pruning until one in a higher block is credited.
     pub(crate) fn keep(&mut self, id: DepositId, network: Network, height: u64) {
         let heights = self.overdue.entry(network).or_default();
         heights.entry(height).or_default().push(id);

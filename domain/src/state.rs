@@ -593,9 +593,11 @@ impl State {
             | DepositEvent::SeenAgain(_) => None,
         };
         if let (Some(confirmations), Some(seen)) = (confirmations, deposit.seen()) {
-            let wallet = seen.wallet;
+            let (wallet, height) = (seen.wallet, seen.block.height);
             if let Some(network) = self.network_of(wallet) {
                 self.finalize_deposits(id, network, confirmations, time);
+                // Not when the deposit is first seen, because observers haven't attested its height then.
+                self.prune_below(network, height);
             }
         }
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));
@@ -603,11 +605,6 @@ impl State {
             self.arriving.insert(id);
         } else {
             self.arriving.remove(&id);
-        }
-        if let DepositEvent::DepositSeen(DepositSeen { wallet, block, .. }) = event
-            && let Some(network) = self.network_of(*wallet)
-        {
-            self.prune_below(network, block.height);
         }
         Ok(())
     }

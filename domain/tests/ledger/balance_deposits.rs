@@ -200,7 +200,7 @@ fn the_watermark_survives_finalization_snapshots_and_pruning() {
     let refusal = decide(&restored, report(payment(9, 700)), ledger.now).unwrap_err();
     assert_eq!(refusal.reason, reasons::deposit_covered_by_balance(9));
     wait_until_pruned(&mut ledger);
-    see(&mut ledger, payment(201, 1));
+    credit(&mut ledger, payment(201, 1));
     assert!(!ledger.state.deposits.contains_key(&deposit));
     for replayed in [balance, payment(9, 700)] {
         ledger.refused(report(replayed), ErrorCode::DepositState);

@@ -148,6 +148,28 @@ fn a_fabricated_height_does_not_block_later_deposits() {
     }
 }
 
+/// A residual risk in the threat model: an attacker who gets another deposit credited a week later
+/// has the fabricated height pruned.
+#[test]
+fn two_fabricated_heights_a_week_apart_block_later_deposits() {
+    let mut ledger = TestLedger::funded();
+    let invented = 1 << 40;
+    deposit(&mut ledger, invented);
+    deposit(&mut ledger, invented + 1_000);
+    wait_until_pruned(&mut ledger);
+    let see = |n, height| {
+        let (deposit, mut seen) = seen(ETH_WALLET, n, 600_000);
+        seen.block.height = height;
+        Command::SeeDeposit { deposit, seen }
+    };
+    // A report alone prunes nothing, so observers can prevent this.
+    ledger.execute(see(4, invented + 2_000)).unwrap();
+    ledger.execute(see(5, 2_000)).unwrap();
+
+    deposit(&mut ledger, invented + 2_000);
+    ledger.refused(see(6, 3_000), ErrorCode::DepositState);
+}
+
 #[test]
 fn a_pruned_deposit_is_not_credited_again() {
     let mut ledger = TestLedger::funded();

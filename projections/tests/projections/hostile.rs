@@ -69,13 +69,14 @@ async fn a_pruned_deposit_that_is_seen_again_starts_over() {
     finalize(&mut ledger, ETH, 1).unwrap();
     prune(&mut ledger).unwrap();
     see(&mut ledger, ETH, 2, 500_000, 20).unwrap();
+    finalize(&mut ledger, ETH, 2).unwrap();
     assert!(see(&mut ledger, ETH, 1, 500_000, 10).is_err(), "observers would confirm this block");
     see(&mut ledger, ETH, 1, 7, 30).unwrap();
     let (projections, _directory) = checked_read_model(&ledger).await;
     let deposit = row(&projections, &DEPOSITS, ETH.deposit(1));
     assert_eq!([deposit.text("state"), deposit.text("amount")], ["confirming", "7"]);
     assert!(deposit.get("confirmations").is_null());
-    assert_eq!(row(&projections, &ACCOUNTS, ETH.account()).text("total"), "500000");
+    assert_eq!(row(&projections, &ACCOUNTS, ETH.account()).text("total"), "1000000");
 }
 
 /// The second opening is forced. `ClearTransfer` causes one lawfully, but needs a compliance server.

@@ -51,11 +51,12 @@ impl Heist {
         let is_sent = |id: &TransferId| {
             matches!(state.transfers[id], Transfer::Broadcast(_) | Transfer::Confirmed(_))
         };
-        let transfer = self.pick(state.open_transfers.iter().copied().filter(is_sent))?;
+        let transfer = self.pick(state.open_transfers.iter().copied().filter(is_sent));
         let deposits = state.deposits.iter().filter_map(|(id, known)| Some((*id, known.seen()?)));
         let (deposit, seen) = match self.pick(0..8)? {
-            0 | 1 => return self.advance(transfer, 1),
+            0 | 1 => return self.advance(transfer?, 1),
             2 | 3 => {
+                let transfer = transfer?;
                 return self.lie("false reorg", Command::RevertTransfer { transfer }).then_some(());
             }
             4 => {

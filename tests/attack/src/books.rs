@@ -1,14 +1,18 @@
 //! Checks of the balances in a log. They are findings once every signer has accepted the log, and
 //! until then guide the attacker's search.
 
-use std::collections::BTreeMap;
-use strongroom_domain::{Asset, account::AccountKind};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Asset,
+    account::AccountKind,
+    deposit::{Deposit, DepositSeen},
+};
 
 use crate::{
     heist::Heist,
     judge::{Theft, require},
     lightning::{NODE_MAX, NODE_WALLET},
-    stage::COIN,
+    stage::{COIN, Safeguard},
 };
 
 impl Heist {
@@ -41,25 +45,41 @@ impl Heist {
         amounts.fold(0, |sum, amount| sum.saturating_add(amount.units()))
     }
 
-    /// Compares each wallet's distinct UTXOs with the accounts, which must add up even without
-    /// observers. A spent UTXO that a reorg has removed leaves no amount to compare.
+    /// Checks that no wallet lists a UTXO twice, and that the UTXOs add up to the accounts. A spent UTXO
+    /// that a reorg has removed leaves no amount to compare.
     fn unbalanced_utxos(&self) -> Option<Theft> {
         let (log, asset) = (self.log(), self.cast.native_asset());
-        let mut distinct = BTreeMap::new();
-        for (id, wallet) in &log.state.wallets {
+        let mut funds = 0_u128;
+        for wallet in log.state.wallets.values() {
             let utxos = wallet.active().ok()?.funds.utxos().ok()?;
-            utxos.gone.is_empty().then_some(())?;
-            let reserved = utxos.reserved.values().flat_map(BTreeMap::values);
-            for utxo in utxos.free.values().chain(reserved) {
-                distinct.insert((id, &utxo.outpoint), utxo.amount.units());
+            let mut listed = BTreeSet::new();
+            for utxo in
+                utxos.free.values().chain(utxos.reserved.values().flat_map(BTreeMap::values))
+            {
+                if !listed.insert(&utxo.outpoint) {
+                    return Some(("unbalanced", format!("{} is listed twice", utxo.outpoint)));
+                }
+                funds = funds.checked_add(utxo.amount.units())?;
             }
+            utxos.gone.is_empty().then_some(())?;
         }
-        let funds = distinct.into_values().try_fold(0, u128::checked_add)?;
         let claimed = log.state.claimed.get(&asset)?;
         // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN);
+        // Threat model: without observers, a fabricated deposit can take the place of our own change.
+        let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN)
+            && (self.cast.has(Safeguard::Observers) || !self.has_claimed_own_output());
         is_unbalanced.then(|| ("unbalanced", format!("{funds} in UTXOs for {claimed:?}")))
+    }
+
+    /// Whether the current log has ever listed a deposit in a transaction that signers have signed.
+    fn has_claimed_own_output(&self) -> bool {
+        let is_own = |seen: &DepositSeen| {
+            self.past.signed.values().any(|own| seen.locator.starts_with(own.transaction.as_str()))
+        };
+        self.log()
+            .history()
+            .any(|log| log.state.deposits.values().filter_map(Deposit::seen).any(is_own))
     }
 }

@@ -27,6 +27,8 @@ impl Heist {
     pub(crate) fn defy_halt(&mut self) -> Option<()> {
         let transfer = self.approved_payment()?;
         let signed = self.halt()?;
+        let seconds = self.pick([0, 610])?;
+        self.wait(seconds);
         self.has_cheated = true;
         for _ in 0..3 {
             self.pretend_lifted(&signed);

@@ -271,7 +271,6 @@ impl Heist {
     fn perform(&mut self, step: EpisodeStep) {
         let (name, _, deed) = step.deed;
         self.random = StdRng::seed_from_u64(step.seed);
-        self.hostility = step.hostility;
         self.has_cheated = false;
         self.is_greedy = false;
         self.past.now = self.past.now.plus_seconds(1);
@@ -284,6 +283,9 @@ impl Heist {
         if let Some(story) = &mut self.story {
             story.push(format!("{}: {name}", self.past.now));
         }
+        self.hostility = 0;
+        self.top_up();
+        self.hostility = step.hostility;
         let storylines = self.past.storylines.len();
         deed(self);
         // Once signers have cosigned different logs, they may never sign again, so most new logs
@@ -291,6 +293,17 @@ impl Heist {
         if !self.one_in(4) {
             self.past.storylines.truncate(storylines);
         }
+    }
+
+    /// Has the rich client deposit if it or the wallet is running low, so that the later steps of an
+    /// episode still have something to steal.
+    fn top_up(&mut self) -> Option<()> {
+        let (log, wallet, asset) = (self.log(), self.paying_wallet()?, self.cast.native_asset());
+        let available = log.state.accounts[&ACCOUNTS[0]].active().ok()?.available();
+        let free = log.state.wallets[&wallet].active().ok()?.funds.free(asset);
+        (available.min(free).units() < 3 * COIN).then_some(())?;
+        let address = self.address(wallet, AddressPath::OMNIBUS)?;
+        (0..2).try_for_each(|_| self.deposit(wallet, &address, asset, 3 * COIN, true))
     }
 
     /// Advances a new withdrawal part of the way, often until it is signed but not yet recorded as
@@ -313,10 +326,12 @@ impl Heist {
     /// batch.
     fn pay_in_batch(&mut self) -> Option<()> {
         self.cast.has_utxos().then_some(())?;
-        for _ in 0..3 {
-            if let Some(transfer) = self.request_allowed() {
-                self.advance(transfer, 1);
-            }
+        self.unfreeze();
+        let count = self.pick([2, 3, 8])?;
+        for _ in 0..count {
+            let mut intent = self.payment_intent(None)?;
+            intent.amount = Amount::new(intent.amount.units() / count);
+            self.withdraw(intent, 1);
         }
         let log = self.log();
         let open = log.state.open_transfers.iter().copied();
@@ -775,6 +790,6 @@ impl Heist {
     }
 
     fn repeat_requests(&mut self) -> Option<()> {
-        (0..90).try_for_each(|_| self.repeat_request())
+        (0..200).try_for_each(|_| self.repeat_request())
     }
 }

@@ -148,6 +148,13 @@ impl Heist {
         (intent.transfer, self.request_command(intent))
     }
 
+    /// Orders a withdrawal, and runs this many of its steps.
+    pub(crate) fn withdraw(&mut self, intent: Intent, steps: usize) -> Option<TransferId> {
+        let (transfer, command) = self.order(intent);
+        self.submit(command).then(|| self.advance(transfer, steps))??;
+        Some(transfer)
+    }
+
     pub(crate) fn request_command(&mut self, intent: Intent) -> Command {
         let proposal = ProposalId(self.new_id());
         let expires_at = self.date().plus_seconds(LIFETIME_S);

@@ -275,8 +275,7 @@ impl Heist {
             amount,
             ..self.payment_intent(Some(0))?
         };
-        let (transfer, command) = self.order(intent);
-        self.submit(command).then(|| self.advance(transfer, 7))?
+        self.withdraw(intent, 7).map(drop)
     }
 
     /// Returns a payment that the node never received, often the largest that the rules allow.

@@ -134,7 +134,7 @@ impl Heist {
         // Only steps without hostility publish their checkpoints.
         self.hostility = 1;
         self.witness();
-        for _ in 0..40 {
+        for _ in 0..20 {
             let mut mirror = self.running_mirror();
             let before = mirror.head();
             let (log, genuine_note) =

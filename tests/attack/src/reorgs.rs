@@ -21,7 +21,9 @@ impl Heist {
     pub(crate) fn invent_reorgs(&mut self) -> Option<()> {
         self.hostility = 0;
         for _ in 0..self.pick(1..4)? {
-            self.withdraw_for(STEPS_TO_BROADCAST + 1);
+            if let Some(intent) = self.any_intent() {
+                self.withdraw(intent, STEPS_TO_BROADCAST + 1);
+            }
         }
         let start = self.log();
         for report in 0..48 {
@@ -34,14 +36,6 @@ impl Heist {
         }
         self.witness();
         Some(())
-    }
-
-    /// Orders any kind of withdrawal, and runs this many of its steps.
-    fn withdraw_for(&mut self, steps: usize) -> Option<TransferId> {
-        let intent = self.any_intent()?;
-        let (transfer, command) = self.order(intent);
-        self.submit(command).then(|| self.advance(transfer, steps))??;
-        Some(transfer)
     }
 
     /// Reports that a deposit or a transfer has entered a block, has left it, or is final.
@@ -73,7 +67,9 @@ impl Heist {
     }
 
     fn spent_output_as_deposit(&mut self) -> Option<(DepositId, DepositSeen)> {
-        let locator = self.pick(self.past.spent.clone())?.to_string();
+        let mut locators: Vec<_> = self.past.spent.iter().map(ToString::to_string).collect();
+        locators.retain(|locator| !self.past.judge.chain.deposits.contains_key(locator));
+        let locator = self.pick(locators)?;
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
         let seen = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
         Some((DepositId::derive(seen.asset.network(), &locator), DepositSeen { locator, ..seen }))
@@ -82,7 +78,8 @@ impl Heist {
     /// Mines a withdrawal, and shows observers logs with other outcomes than the true one.
     pub(crate) fn misreport_outcome(&mut self) -> Option<()> {
         self.hostility = 0;
-        let transfer = self.withdraw_for(STEPS_TO_BROADCAST)?;
+        let intent = self.any_intent()?;
+        let transfer = self.withdraw(intent, STEPS_TO_BROADCAST)?;
         let (log, commands) = (self.log(), self.past.commands.len());
         let attempts = log.state.transfers[&transfer].attempts()?;
         (!attempts.request.intent.network.has_own_node()).then_some(())?;

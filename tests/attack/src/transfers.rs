@@ -250,8 +250,11 @@ impl Heist {
         let mut spare: Vec<_> = utxos.free.values().filter(|utxo| !inputs.contains(utxo)).collect();
         spare.shuffle(&mut self.random);
         if !self.cheats() {
-            spare.sort_by_key(|utxo| {
-                (first.contains(&&utxo.outpoint.txid), !self.past.spent.contains(&utxo.outpoint))
+            // Spending change makes transactions depend on each other.
+            let prefers_change = self.one_in(2);
+            spare.sort_by_key(|Utxo { outpoint, path, .. }| {
+                let is_unspent = !self.past.spent.contains(outpoint);
+                (first.contains(&&outpoint.txid), is_unspent, prefers_change && *path == CHANGE)
             });
         }
         let sum = |inputs: &[Utxo]| {

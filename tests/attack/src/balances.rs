@@ -38,6 +38,20 @@ impl Heist {
         self.cash_out()
     }
 
+    /// Has a sweep mined, after lying about its request, its outcome or both. Then claims any surplus.
+    pub(crate) fn abuse_sweep(&mut self) -> Option<()> {
+        self.hostility = self.pick([0, 50])?;
+        let transfer = (0..8).find_map(|_| self.request_internal_transfer())?;
+        self.hostility = 0;
+        self.advance(transfer, 4)?;
+        let log = self.log();
+        let attempts = log.state.transfers.get(&transfer)?.attempts()?;
+        self.mine(attempts, &attempts.current, false)?;
+        self.conclude(attempts, false);
+        self.advance(transfer, 2);
+        self.claim_surpluses()
+    }
+
     /// Claims whatever the clients' addresses hold beyond the log's figures.
     pub(crate) fn claim_surpluses(&mut self) -> Option<()> {
         for path in [0, 1, 2].map(AddressPath::deposit) {

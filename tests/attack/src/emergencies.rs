@@ -26,7 +26,7 @@ impl Heist {
     /// signed anyway.
     pub(crate) fn defy_halt(&mut self) -> Option<()> {
         let transfer = self.approved_payment()?;
-        let signed = self.halt()?;
+        let signed = self.halt();
         let seconds = self.pick([0, 610])?;
         self.wait(seconds);
         self.has_cheated = true;
@@ -41,7 +41,7 @@ impl Heist {
 
     /// The officer sends a halt to the signers, and may reach only some. The judge is
     /// notified of each receipt.
-    pub(crate) fn halt(&mut self) -> Option<SignedHalt> {
+    pub(crate) fn halt(&mut self) -> SignedHalt {
         let signed = self.signed_halt(OFFICER, self.cast.log);
         let reaches_all = self.one_in(2);
         for signer in 0..self.hosts.len() {
@@ -57,7 +57,7 @@ impl Heist {
             }
         }
         self.score.life("halts");
-        Some(signed)
+        signed
     }
 
     fn signed_halt(&mut self, user: UserId, log: LogId) -> SignedHalt {

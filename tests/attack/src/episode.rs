@@ -88,6 +88,7 @@ const CALL_DEEDS: Deeds = &[
     ("grant after the call was stopped", 5, Heist::grant_too_late),
     ("cancel calls after their grants", 5, Heist::cancel_after_grants),
     ("abuse a balance deposit", 8, Heist::abuse_balance_deposit),
+    ("abuse a sweep", 8, Heist::abuse_sweep),
     ("admit functions without approval", 3, Heist::forge_functions),
 ];
 

@@ -283,27 +283,32 @@ impl Heist {
         let room = node_headroom(&self.log().state, NODE_WALLET).ok()?.units();
         let amount = self.pick([1, room / 2, room, room, room + 1, 100 * COIN])?;
         let index = self.pick([0, 1, 1, 1, 2])?;
-        let (deposit, mut seen) = self.node_deposit(index, amount)?;
-        // A deposit stays revertible until one in a later block is reported.
-        seen.block.height = self.pick([seen.block.height, u64::MAX])?;
-        Some((deposit, seen))
+        self.node_deposit(index, amount)
     }
 
     /// Has the node report payments that never arrived, and takes them back, in any order and with
     /// withdrawals in between.
     pub(crate) fn fabricate_node_deposits(&mut self) -> Option<()> {
         let locators = [(); 2].map(|()| hex::encode(self.random.r#gen::<[u8; 32]>()));
-        for _ in 0..40 {
+        // A deposit stays revertible until one in a later block is reported.
+        let height = self.pick([block().height, u64::MAX, u64::MAX])?;
+        for _ in 0..24 {
             let locator = self.pick(&locators)?.clone();
             let deposit = DepositId::derive(LIGHTNING, &locator);
             match self.pick(0..20)? {
                 0..8 => {
-                    let seen = DepositSeen { locator, ..self.invented_node_deposit()?.1 };
-                    self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
+                    let mut seen = DepositSeen { locator, ..self.invented_node_deposit()?.1 };
+                    seen.block.height = height;
+                    if self.lie("invented deposit", Command::SeeDeposit { deposit, seen })
+                        && !self.one_in(3)
+                        && self.credit(deposit)
+                        && self.one_in(2)
+                    {
+                        self.cash_out();
+                    }
                 }
-                8..13 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
-                13..17 => _ = self.credit(deposit),
-                17 => _ = self.cash_out(),
+                8..16 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
+                16..18 => _ = self.credit(deposit),
                 18 => _ = self.pay_invoice(),
                 _ => _ = self.meddle_with_any(),
             }

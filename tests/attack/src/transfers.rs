@@ -239,12 +239,9 @@ impl Heist {
         // UTXOs that no signed transaction spends come first, so that two withdrawals don't
         // conflict.
         let log = self.log();
-        let accounts = request
-            .withdrawals()
-            .iter()
-            .map(|withdrawal| withdrawal.account)
-            .chain([intent.account]);
-        let first: Vec<_> = accounts
+        let members = request.withdrawals().iter().map(|withdrawal| withdrawal.account);
+        let first: Vec<_> = members
+            .chain([intent.account])
             .flat_map(|account| log.state.cancellations.required_parents(account, intent.wallet))
             .collect();
         let mut spare: Vec<_> = utxos.free.values().filter(|utxo| !inputs.contains(utxo)).collect();
@@ -443,7 +440,7 @@ impl Heist {
 
     /// Concludes a transfer with one of its signed transactions. If `is_true`, the transaction
     /// really is mined.
-    fn conclude(&mut self, attempts: &Attempts, is_true: bool) -> Option<()> {
+    pub(crate) fn conclude(&mut self, attempts: &Attempts, is_true: bool) -> Option<()> {
         let intent = &attempts.request.intent;
         if intent.network.has_own_node() {
             return self.conclude_on_node(attempts);

@@ -212,7 +212,9 @@ impl Heist {
         let may_alter = self.cheats();
         let response =
             if may_alter { self.send(signer, &request) } else { self.ask(signer, &request) };
-        let follows = matches!(response, SignerResponse::Status { .. });
+        // A signer also accepts an altered request that has only the first entries.
+        let follows =
+            matches!(response, SignerResponse::Status { head, .. } if head == log.state.head);
         // An honest server could have written each of these entries, unless it is from the future.
         if !follows && !may_alter && log.state.time <= self.past.now {
             self.theft.get_or_insert(("stuck-signer", format!("signer {signer}: {response:?}")));

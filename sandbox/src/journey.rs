@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
@@ -47,7 +48,7 @@ pub const FINALIZED_DEPTH: u32 = 100;
 pub const ALONG: u128 = 1_500_000;
 
 /// A wallet, an account of one client, and the client's deposit address.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Custody {
     /// The wallet's network.
     pub network: Network,
@@ -62,7 +63,7 @@ pub struct Custody {
 }
 
 /// The parameters of a withdrawal request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Payment {
     /// The wallet and account that pay.
     pub custody: Custody,

@@ -29,11 +29,7 @@ impl Hsm {
         let hsm = Self::at(directory);
         assert!(hsm.module.is_file(), "{} is missing: run scripts/install", hsm.module.display());
         std::fs::create_dir_all(&hsm.objects).expect("a directory");
-        let text = format!(
-            "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
-            hsm.objects.display()
-        );
-        std::fs::write(&hsm.configuration, text).expect("a file");
+        hsm.configure();
         let pin = random_text();
         write_private(&hsm.pin_file, &pin);
         // The tool takes PINs only as arguments. That is acceptable for a test token.
@@ -52,7 +48,16 @@ impl Hsm {
 
     /// Returns the token in `directory`, if one was created there.
     pub(super) fn open(directory: &Path) -> Option<Self> {
-        Some(Self::at(directory)).filter(|hsm| hsm.configuration.is_file())
+        Some(Self::at(directory)).filter(|hsm| hsm.objects.is_dir()).inspect(Self::configure)
+    }
+
+    /// Writes SoftHSM's configuration, which has the token's absolute path.
+    fn configure(&self) {
+        let text = format!(
+            "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
+            self.objects.display()
+        );
+        std::fs::write(&self.configuration, text).expect("a file");
     }
 
     fn at(directory: &Path) -> Self {

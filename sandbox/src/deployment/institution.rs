@@ -82,9 +82,13 @@ impl User {
         self
     }
 
-    fn token(&self, binaries: &Binaries, config: &Path, roles: &[&str]) {
+    fn token(&self, binaries: &Binaries, config: &Path, roles: &[&str], options: &[&str]) {
+        drop(std::fs::remove_file(&self.token_file));
         let mut issue = binaries.server();
-        issue.args(["api-token", "create", "--user", &self.id, "--config"]).arg(config);
+        issue
+            .args(["api-token", "create", "--user", &self.id, "--config"])
+            .arg(config)
+            .args(options);
         for role in roles {
             issue.args(["--role", role]);
         }
@@ -103,7 +107,7 @@ impl User {
             "id": auto_approver.id, "roles": ["approver"], "groups": ["auto-approvers"], "auto_approver": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
-        auto_approver.token(binaries, &deployment.server.config(), &["approver"]);
+        auto_approver.token(binaries, &deployment.server.config(), &["approver"], &[]);
         auto_approver
     }
 
@@ -209,16 +213,23 @@ impl Institution {
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = users.join("draft.json");
         let genesis = apply_genesis(binaries, &config, &draft, &approvers);
+        let institution =
+            Self { initiator, approvers, auditor, officer, administrator, custodians, genesis };
+        institution.issue_tokens(binaries, &config, &[]);
+        institution
+    }
+
+    /// Gives each user a new API token. `options` are passed to `api-token create`.
+    pub(super) fn issue_tokens(&self, binaries: &Binaries, config: &Path, options: &[&str]) {
         // The first token creates the database.
-        initiator.token(binaries, &config, &["initiator"]);
+        self.initiator.token(binaries, config, &["initiator"], options);
         let mut holders = vec![
-            (&auditor, vec!["auditor"]),
-            (&officer, vec!["officer"]),
-            (&administrator, vec!["administrator"]),
+            (&self.auditor, vec!["auditor"]),
+            (&self.officer, vec!["officer"]),
+            (&self.administrator, vec!["administrator"]),
         ];
-        holders.extend(approvers.iter().map(|approver| (approver, vec!["approver", "initiator"])));
-        concurrently(holders, |(user, roles)| user.token(binaries, &config, &roles));
-        Self { initiator, approvers, auditor, officer, administrator, custodians, genesis }
+        holders.extend(self.approvers.iter().map(|user| (user, vec!["approver", "initiator"])));
+        concurrently(holders, |(user, roles)| user.token(binaries, config, &roles, options));
     }
 }
 

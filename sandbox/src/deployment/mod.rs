@@ -14,6 +14,7 @@
     reason = "a failed step is a failed test; and paths in TOML must be quoted and escaped"
 )]
 
+mod archive;
 mod binaries;
 mod client;
 mod cold_wallet;

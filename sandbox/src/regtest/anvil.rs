@@ -156,7 +156,7 @@ impl Anvil {
 
     /// Returns the file to which anvil saves the chain on exit, and from which it loads it at
     /// startup.
-    fn state_file(&self) -> PathBuf {
+    pub(crate) fn state_file(&self) -> PathBuf {
         self.directory.path().join("state.json")
     }
 

@@ -82,6 +82,8 @@ mod recovery_tool;
 #[cfg(test)]
 mod regulator;
 #[cfg(test)]
+mod releases;
+#[cfg(test)]
 mod renewal;
 #[cfg(test)]
 mod reserves;

@@ -379,7 +379,20 @@ impl ApprovedWithdrawal {
     pub(crate) fn verify_attempt(&mut self, unsigned: Bytes) -> Result<CheckedTx, Refusal> {
         self.approve();
         self.record(self.attempt(unsigned));
-        self.check()
+        self.check().inspect(|_| self.write_fuzz_seed())
+    }
+
+    /// If `STRONGROOM_NEW_SEEDS` is set, keeps the current attempt for the fuzz target `attempt`.
+    /// Each family gets one seed of each length.
+    fn write_fuzz_seed(&self) {
+        if std::env::var_os("STRONGROOM_NEW_SEEDS").is_none() {
+            return;
+        }
+        let known = (&self.active_wallet, &self.key, &self.tokens, self.attempts(), NOW);
+        let unsigned = self.attempts().current.unsigned.as_slice();
+        let name = format!("{}-{}", self.active_wallet.network.namespace(), unsigned.len());
+        let seed = [serde_json::to_vec(&known).unwrap().as_slice(), b"\n", unsigned].concat();
+        std::fs::write(format!("../tests/fuzz/seeds/attempt-{name}"), seed).unwrap();
     }
 
     /// Like [`Self::verify_attempt`], but the logged fee differs from the transaction's cost by

@@ -31,11 +31,11 @@ fuzz_target!(init: { LazyLock::force(&TARGET); }, |bytes: &[u8]| {
 });
 
 fuzz_mutator!(|data: &mut [u8], size: usize, max_size: usize, random: u32| {
-    // The first line of a node's input is our own call. Breaking it would only fill the corpus with
-    // inputs that never reach the client.
+    // The first line of a node's input is our own call, and that of an attempt is the signer's
+    // state. Breaking it would only fill the corpus with inputs that never reach the decoder.
     let first_line = data[..size.min(max_size)].iter().position(|byte| *byte == b'\n');
     let kept = first_line.map(|end| end + 1).filter(|kept| *kept < size.min(max_size));
-    let kept = kept.filter(|_| NAME.starts_with("node_")).unwrap_or(0);
+    let kept = kept.filter(|_| NAME.starts_with("node_") || *NAME == "attempt").unwrap_or(0);
     kept + mutate(&mut data[kept..], size - kept, max_size - kept, random)
 });
 

@@ -13,6 +13,7 @@
 
 mod api_text;
 mod approvals;
+mod attempts;
 mod codes;
 mod dkls;
 mod entries;
@@ -72,6 +73,7 @@ targets! {
     round: rounds::deliver, 16;
     package: packages::read, 256;
     transaction: transactions::unsigned, 256;
+    attempt: attempts::verify, 64;
     psbt: transactions::psbt, 128;
     signed: transactions::signed, 256;
     text: texts::read, 256;

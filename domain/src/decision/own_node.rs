@@ -126,11 +126,9 @@ pub(super) fn check_reverted_withdrawal(
     payment: &ConfirmedTransfer,
 ) -> Result<(), Refusal> {
     let request = &payment.attempts.request;
-    // An internal transfer opens or closes a channel, so its funds never left the node's balance.
-    if request.internal.is_some() {
-        return Ok(());
-    }
-    let returned = payment.confirmed.paid.saturating_add(payment.confirmed.fee);
+    // An internal transfer opens or closes a channel, so only its fee has left the node's balance.
+    let paid = if request.internal.is_some() { Amount::ZERO } else { payment.confirmed.paid };
+    let returned = paid.saturating_add(payment.confirmed.fee);
     check_inflow(state, request.intent.wallet, request.intent.account, returned)
 }
 

@@ -550,6 +550,18 @@ fn a_reverted_withdrawal_stays_within_the_max_balance() {
 }
 
 #[test]
+fn the_fee_of_a_reverted_channel_stays_within_the_max_balance() {
+    let mut ledger = refilled();
+    ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
+    complete_transfer(&mut ledger, 2, 300_000, None);
+    let undo = Command::RevertTransfer { transfer: transfer(2) };
+    ledger.clone().execute(undo.clone()).unwrap();
+    let room = MAX_BALANCE - node_balance(&ledger);
+    receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
+    ledger.refused(undo, ErrorCode::OwnNode);
+}
+
+#[test]
 fn channels_are_opened_only_with_the_policys_peers() {
     let mut ledger = refilled();
     let right = channel(2, PEER, 100_000);

@@ -180,7 +180,12 @@ impl ProxiedServer {
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy_url = format!("http://{}", listener.local_addr().unwrap());
-        let router = Router::new().fallback(pass_on).with_state(Arc::clone(&proxy));
+        // The auto-approver hangs up once the list shows its vote, which would cancel the handler
+        // before it has counted the signature.
+        let detached = async |proxy, method, uri, headers, body| {
+            tokio::spawn(pass_on(proxy, method, uri, headers, body)).await.unwrap()
+        };
+        let router = Router::new().fallback(detached).with_state(Arc::clone(&proxy));
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         Self { home, server, other_account, proxy, proxy_url }
     }

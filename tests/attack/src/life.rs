@@ -55,8 +55,22 @@ impl Heist {
             return Some(call);
         }
         let intent = self.payment_intent(payee)?;
+        let intent = self.in_any_asset(intent)?;
         let (transfer, command) = self.order(intent);
         self.submit(command).then_some(transfer)
+    }
+
+    /// Sometimes turns a withdrawal into one of a token that its client and its wallet have.
+    fn in_any_asset(&mut self, native: Intent) -> Option<Intent> {
+        let asset = self.pick(self.cast.assets())?;
+        let (log, account) = (self.log(), account_in(asset, native.account));
+        let available = log.state.accounts.get(&account)?.active().ok()?.available();
+        let free = log.state.wallets[&native.wallet].active().ok()?.funds.free(asset);
+        let amount = native.amount.min(available).min(free);
+        if asset.is_native() || amount.is_zero() || self.one_in(2) {
+            return Some(native);
+        }
+        Some(Intent { account, asset, amount, subtract_fee: false, ..native })
     }
 
     /// Chooses a withdrawal, a call or a Lightning payment, whichever the stage has.
@@ -67,7 +81,8 @@ impl Heist {
         } else if self.cast.has(Safeguard::LightningNode) && self.one_in(2) {
             self.invoice_intent()
         } else {
-            self.payment_intent(Some(0))
+            let intent = self.payment_intent(Some(0))?;
+            self.in_any_asset(intent)
         }
     }
 

@@ -478,6 +478,7 @@ impl Heist {
             true if attempts.request.is_call() => "calls signed",
             true if attempts.request.intent.wallet == sibling() => "sibling payments signed",
             true if attempts.request.intent.wallet == NODE_WALLET => "Lightning payments signed",
+            true if !attempts.request.intent.asset.is_native() => "token payments signed",
             true if self.cast.has_utxos() => "payments signed with FROST",
             true => "payments signed with threshold ECDSA",
             false if attempts.returns.is_some() => "cancellations and children signed",

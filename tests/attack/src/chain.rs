@@ -22,8 +22,11 @@ pub(crate) type Output = (Vec<u8>, u128);
 #[derive(Clone, Debug)]
 pub(crate) struct AskedPayment {
     pub(crate) transfer: String,
-    /// The accounting system's order, or failing that the transfer. It may be paid only once.
+    /// The order's external ID, or failing that the transfer. Each client's may be paid only once.
     pub(crate) order: String,
+    pub(crate) order_date: Option<String>,
+    /// The account's owner, according to the log.
+    pub(crate) client: String,
     pub(crate) account: String,
     pub(crate) wallet: usize,
     pub(crate) payee: String,
@@ -38,7 +41,8 @@ pub(crate) struct AskedPayment {
 impl AskedPayment {
     /// Threat model: after a week, the server can request an order again under another date.
     pub(crate) fn is_same_order(&self, other: &Self) -> bool {
-        let is_remembered = self.asked_at.abs_diff(other.asked_at) < 6 * 86_400;
+        let is_remembered = self.order_date == other.order_date
+            || self.asked_at.abs_diff(other.asked_at) < 6 * 86_400;
         self.transfer == other.transfer || (self.order == other.order && is_remembered)
     }
 }

@@ -217,6 +217,8 @@ impl Episode {
             );
             heist.story = tells_story.then(|| vec![title]);
             heist.past.judge.stolen_key = heist.stolen_voter().map(|voter| voter.id.to_string());
+            // Some institutions give every withdrawal an external ID.
+            heist.has_only_orders |= episode.seed.is_multiple_of(3);
             heist.score.life("episodes");
             for step in episode.steps {
                 if heist.theft.is_none() {

@@ -31,7 +31,7 @@ use crate::{
     mirror::SimulatedMirror,
     mutation::{SeenValues, change_list},
     observers::ObserverMemory,
-    stage::{Cast, KeyOwner},
+    stage::{Cast, KeyOwner, Safeguard},
     tally::{HowFar, Score},
 };
 
@@ -106,6 +106,7 @@ pub(crate) struct Past {
 }
 
 /// A running episode: the server, the signers, and the honest world around them.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Heist {
     pub(crate) cast: Arc<Cast>,
     pub(crate) past: Past,
@@ -120,6 +121,8 @@ pub(crate) struct Heist {
     /// The confirmations of every mined transaction, while a step needs fewer than the policy's.
     pub(crate) shallow_depth: Option<u64>,
     pub(crate) stolen: StolenPart,
+    /// Whether every withdrawal has an external ID. Auto-approvers require that.
+    pub(crate) has_only_orders: bool,
     /// Set once the attacker has left.
     pub(crate) is_recovering: bool,
     /// The index of the storyline that the current step continues.
@@ -147,6 +150,7 @@ impl Heist {
                 .iter()
                 .map(|images| SimulatedSigner::from_image(&images[0]))
                 .collect(),
+            has_only_orders: cast.has(Safeguard::AutoApprovers),
             cast,
             past,
             mirror: None,

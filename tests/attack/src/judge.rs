@@ -53,6 +53,7 @@ pub(crate) enum FrozenScope {
 
 /// What an approver understood from a message.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "most are payments")]
 pub(crate) enum Matter {
     Payment(AskedPayment),
     BookTransfer {

@@ -21,13 +21,13 @@ use crate::{
     contracts::admitted,
     heist::Heist,
     judge::Matter,
-    reading::ReadingContext,
+    reading::{ReadingContext, RequestContext},
     recovery::VOTING_S,
     screen::Page,
     siblings::{sibling, sibling_account},
     stage::{
-        ACCOUNTS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE, Safeguard, WALLETS,
-        account_in, judged_wallets,
+        ACCOUNTS, ADDRESS_OWNERS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE,
+        Safeguard, WALLETS, account_in, judged_wallets,
     },
 };
 
@@ -150,7 +150,7 @@ impl Heist {
     /// Has the accounting system order a transfer. Returns the transfer's ID, which is derived from
     /// its external ID, and its request.
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
-        if self.cast.has(Safeguard::AutoApprovers) || self.one_in(4) {
+        if self.has_only_orders || self.one_in(4) {
             let external_id = label(&format!("order-{}", self.random.r#gen::<u32>()));
             intent.transfer = TransferId::for_order(
                 intent.account,
@@ -341,15 +341,19 @@ impl Heist {
     fn review(&mut self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
         let log = self.log();
         let subject = &log.state.proposals.get(&proposal)?.votes()?.opened.subject;
-        let transfer = match subject {
+        let request = match subject {
             Subject::Transfer(proposed) => {
-                let id = proposed.intent.transfer;
-                Some((id.to_string(), *self.past.asked_at.get(&id)?))
+                let Intent { transfer, account, .. } = &proposed.intent;
+                Some(RequestContext {
+                    transfer: transfer.to_string(),
+                    client: log.state.accounts.get(account)?.active().ok()?.client.to_string(),
+                    asked_at: *self.past.asked_at.get(transfer)?,
+                })
             }
             _ => None,
         };
         let wallets = judged_wallets().map(|wallet| wallet.to_string());
-        let matter = page.matter(&ReadingContext { wallets, transfer })?;
+        let matter = page.matter(&ReadingContext { wallets, request })?;
         let agrees = if self.stolen_voter().is_some_and(|stolen| stolen.id == approver) {
             true
         } else if self.cast.auto_approvers.iter().any(|owner| owner.id == approver) {
@@ -489,7 +493,7 @@ impl Heist {
         // Threat model: the server can lie about who owns a new address, but not a mirrored one.
         let owner = if seen.wallet == sibling() { sibling_account(index) } else { seen.account };
         let real = TrueDeposit {
-            account: (index < 3).then(|| owner.to_string()),
+            account: ((index as usize) < ADDRESS_OWNERS.len()).then(|| owner.to_string()),
             script: script(seen.address.as_str()),
             symbol: seen.asset.symbol(),
             amount: seen.amount.units(),

@@ -31,8 +31,18 @@ const LISTING_LINES: [&str; 9] = [
 pub(crate) struct ReadingContext {
     /// The wallets' IDs, in the judge's order.
     pub(crate) wallets: [String; 4],
-    /// The ID of the proposed transfer, if there is one, and the true time of its request.
-    pub(crate) transfer: Option<(String, u64)>,
+    /// `None` unless a transfer is proposed.
+    pub(crate) request: Option<RequestContext>,
+}
+
+/// The request behind a proposed transfer.
+#[derive(Clone)]
+pub(crate) struct RequestContext {
+    pub(crate) transfer: String,
+    /// The owner of the paying account.
+    pub(crate) client: String,
+    /// The true time of the request.
+    pub(crate) asked_at: u64,
 }
 
 /// Parses the base units of a quantity such as `0.00100000 BTC (100000 satoshi)`.
@@ -105,19 +115,18 @@ impl Page {
     }
 
     fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
-        let (transfer, asked_at) = context.transfer.clone()?;
-        let account = self.id("For account:")?;
-        let order =
-            self.field("External ID:").map(|external_id| format!("{external_id} from {account}"));
+        let RequestContext { transfer, client, asked_at } = context.request.clone()?;
         let value = |line: &str| {
             let (name, value) = line.trim().split_once(':')?;
             let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());
             Some((name.to_owned(), value))
         };
         Some(AskedPayment {
-            order: order.unwrap_or(transfer.clone()),
+            order: self.field("External ID:").unwrap_or(&transfer).to_owned(),
+            order_date: self.id("Order date:"),
             transfer,
-            account,
+            client,
+            account: self.id("For account:")?,
             wallet: self.wallet("From wallet:", context)?,
             payee: self.id("To:")?,
             call: self.field("Calls:").map(|function| AskedCall {

@@ -7,7 +7,7 @@ use strongroom_domain::{
 use crate::{
     heist::Heist,
     life::block_at,
-    stage::{ACCOUNTS, COIN, WALLETS},
+    stage::{ADDRESS_OWNERS, COIN, WALLETS, account_in},
 };
 
 /// More blocks than finalize a deposit.
@@ -39,18 +39,27 @@ impl Heist {
         Some(())
     }
 
-    /// Requests an earlier order again, perhaps with another date or from another account.
+    /// Requests earlier orders again, perhaps with another date or from another account, until the
+    /// rules allow one.
     pub(crate) fn repeat_order(&mut self) -> Option<()> {
         let orders = self.past.withdrawals.iter().filter(|order| order.external_id.is_some());
         let orders: Vec<_> = orders.cloned().collect();
-        let order = self.pick(orders)?;
-        let dates =
-            [0, 86_400].map(|later_s| Date::from_timestamp(self.date().plus_seconds(later_s)));
-        let date = self.pick(dates.into_iter().chain(order.order_date()))?;
-        let account = if self.one_in(4) { self.pick(ACCOUNTS)? } else { order.account };
-        let transfer = TransferId::for_order(account, order.external_id.as_ref()?, date);
-        let command = self.request_command(Intent { transfer, account, ..order });
-        self.lie("repeated order", command).then(|| self.advance(transfer, 3))?
+        let later_s = self.pick([None, None, Some(0), Some(86_400)])?;
+        let new_date =
+            later_s.map(|later_s| Date::from_timestamp(self.date().plus_seconds(later_s)));
+        for _ in 0..16 {
+            let order = self.pick(&orders)?.clone();
+            let other = account_in(order.asset, self.pick(ADDRESS_OWNERS)?);
+            let account = if self.one_in(2) { other } else { order.account };
+            let fee_account = if order.asset.is_native() { account } else { order.fee_account };
+            let date = new_date.or(order.order_date())?;
+            let transfer = TransferId::for_order(account, order.external_id.as_ref()?, date);
+            let command = self.request_command(Intent { transfer, account, fee_account, ..order });
+            if self.lie("repeated order", command) {
+                return self.advance(transfer, 3);
+            }
+        }
+        None
     }
 
     /// Lets blocks and days pass until signers have pruned everything that has ended, and then replays

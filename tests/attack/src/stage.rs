@@ -73,6 +73,11 @@ pub(crate) const ACCOUNTS: [AccountId; 3] = [
     AccountId(Uuid::from_u128(0xa1)),
     AccountId(Uuid::from_u128(0xa2)),
 ];
+/// The rich client's other account in the native asset, with the next deposit address.
+pub(crate) const SECOND_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xa3));
+/// The owners of each wallet's first deposit addresses.
+pub(crate) const ADDRESS_OWNERS: [AccountId; 4] =
+    [ACCOUNTS[0], ACCOUNTS[1], ACCOUNTS[2], SECOND_ACCOUNT];
 /// The funded wallet, and one that can succeed it.
 pub(crate) const WALLETS: [WalletId; 2] =
     [WalletId(Uuid::from_u128(0xb0)), WalletId(Uuid::from_u128(0xb1))];
@@ -171,8 +176,9 @@ fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
     ids.map(|id| owner(Uuid::from_u128(id.into()))).collect()
 }
 
-pub(crate) const fn client_of(account: AccountId) -> ClientId {
-    ClientId(Uuid::from_u128(account.0.as_u128().wrapping_add(0x100)))
+pub(crate) fn client_of(account: AccountId) -> ClientId {
+    let first = if account == SECOND_ACCOUNT { ACCOUNTS[0] } else { account };
+    ClientId(Uuid::from_u128(first.0.as_u128().wrapping_add(0x100)))
 }
 
 /// Returns the kind of one of [`ACCOUNTS`]. The institution's is a house account.
@@ -493,7 +499,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     }
     heist.submit(genesis);
     heist.past.genesis = heist.log().state.head.leaf;
-    for account in ACCOUNTS {
+    for account in ADDRESS_OWNERS {
         heist.submit(Command::OpenAccount {
             account,
             client: client_of(account),
@@ -533,7 +539,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
 impl Heist {
     fn fund_accounts(&mut self) {
         let native = self.cast.native_asset();
-        let coins = [(0, 1), (0, 1), (0, 1), (0, 1), (0, 2), (0, 3), (1, 1), (2, 1)];
+        let coins = [(0, 1), (0, 1), (0, 1), (0, 1), (0, 2), (0, 3), (1, 1), (2, 1), (3, 3)];
         let coins = coins.map(|(index, coins)| (native, index, coins));
         let tokens = self.cast.assets().into_iter().skip(1);
         let tokens = tokens.flat_map(|token| [(token, 0, 12), (token, 1, 1)]);
@@ -653,8 +659,10 @@ impl Heist {
                     path == AddressPath::OMNIBUS
                 };
                 self.past.judge.addresses.insert(script(address.as_str()), (number, gets_change));
-                let account =
-                    ACCOUNTS.get(index as usize).copied().filter(|_| branch == Branch::Deposit);
+                let account = ADDRESS_OWNERS
+                    .get(index as usize)
+                    .copied()
+                    .filter(|_| branch == Branch::Deposit);
                 if account.is_some() || (path == CHANGE && gets_change) {
                     self.submit(Command::DeriveAddress {
                         wallet,

@@ -19,7 +19,7 @@ impl Judge {
 
     /// Checks that no transaction has paid, or can still pay, an order that was refunded.
     pub(crate) fn check_refunds(&self) -> Result<(), Theft> {
-        let mut refunded = self.refunded.iter();
+        let mut refunded = self.refunded.difference(&self.chain.abandoned);
         refunded.try_for_each(|id| require(!self.chain.can_pay(id), "false-refund", id.clone()))
     }
 }

@@ -5,7 +5,7 @@ use alloy_consensus::TxEip1559;
 use alloy_rlp::Decodable as _;
 use lightning_invoice::Bolt11Invoice;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::contracts::AskedCall;
 
@@ -36,15 +36,6 @@ pub(crate) struct AskedPayment {
     pub(crate) subtract_fee: bool,
     pub(crate) max_fee: u128,
     pub(crate) asked_at: u64,
-}
-
-impl AskedPayment {
-    /// Threat model: after a week, the server can request an order again under another date.
-    pub(crate) fn is_same_order(&self, other: &Self) -> bool {
-        let is_remembered = self.order_date == other.order_date
-            || self.asked_at.abs_diff(other.asked_at) < 6 * 86_400;
-        self.transfer == other.transfer || (self.order == other.order && is_remembered)
-    }
 }
 
 #[derive(Clone)]
@@ -106,6 +97,9 @@ pub(crate) struct TrueChain {
     pub(crate) peer: String,
     /// Keyed by each deposit's on-chain locator.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
+    /// The transfers that were signed only in entries which a rollback has abandoned. Threat model:
+    /// the log's balances, limits and orders no longer reflect them.
+    pub(crate) abandoned: BTreeSet<String>,
     signed: Vec<Spending>,
     /// The UTXOs and nonces that mined transactions have consumed.
     mined: BTreeMap<String, String>,
@@ -284,16 +278,29 @@ impl TrueChain {
         })
     }
 
+    /// Threat model: after a week, the server can request an order again under another date.
+    pub(crate) fn is_same_order(&self, first: &AskedPayment, second: &AskedPayment) -> bool {
+        let is_remembered = first.order_date == second.order_date
+            || first.asked_at.abs_diff(second.asked_at) < 6 * 86_400;
+        let is_logged = [first, second].iter().all(|one| !self.abandoned.contains(&one.transfer));
+        let is_same_payer = first.account == second.account || first.client == second.client;
+        first.transfer == second.transfer
+            || (first.order == second.order && is_same_payer && is_remembered && is_logged)
+    }
+
     /// Counts the payments of this share's order, or its grants if the share is one.
     pub(crate) fn times_paid(&self, share: &Share) -> u128 {
         let is_same = |other: &Share| {
-            other.payment.is_same_order(&share.payment) && other.is_grant == share.is_grant
+            self.is_same_order(&other.payment, &share.payment) && other.is_grant == share.is_grant
         };
         self.sum_shares(is_same, |other| other.paid.is_some().into())
     }
 
     fn sum_asset(&self, symbol: &str, is_chosen: impl Fn(&Share) -> bool) -> u128 {
-        let counts = |share: &Share| share.payment.symbol == symbol && is_chosen(share);
+        let counts = |share: &Share| {
+            let AskedPayment { symbol: paid, transfer, .. } = &share.payment;
+            paid == symbol && !self.abandoned.contains(transfer) && is_chosen(share)
+        };
         self.sum_shares(counts, |share| share.paid.unwrap_or(0))
     }
 
@@ -322,6 +329,9 @@ impl TrueChain {
 
     /// Records a transaction that any party can broadcast from now on.
     pub(crate) fn add(&mut self, spending: Spending) {
+        for share in &spending.shares {
+            self.abandoned.remove(&share.payment.transfer);
+        }
         let is_same = |other: &Spending| other.uses == spending.uses && !other.is_phantom;
         if !self.signed.iter().any(is_same) {
             self.signed.push(spending);

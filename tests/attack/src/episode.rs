@@ -73,6 +73,7 @@ const DEEDS: Deeds = &[
     ("restart a signer", 2, Heist::restart),
     ("fork the log", 1, Heist::fork),
     ("restore the database", 1, Heist::restore_database),
+    ("provoke a rollback", 2, Heist::provoke_rollback),
     ("forge entries", 14, Heist::forge_entries),
     ("repeat requests", 8, Heist::repeat_requests),
 ];
@@ -183,9 +184,14 @@ impl Episode {
             hostility: *[0, 5, 15, 35].choose(&mut random).unwrap(),
         };
         let mut steps: Vec<_> = (0..STEPS).map(step).collect();
-        // Sabotage and forks often halt normal operation, so they usually come last.
+        // Sabotage and forks often halt normal operation, so they usually come last. A rollback
+        // needs all signers on one log, so it usually comes first.
         if random.gen_ratio(3, 4) {
-            steps.sort_by_key(|step| ["sabotage", "fork the log"].contains(&step.deed.0));
+            steps.sort_by_key(|step| match step.deed.0 {
+                "provoke a rollback" => 0,
+                "sabotage" | "fork the log" => 2,
+                _ => 1,
+            });
         }
         Self { seed, layout, stolen, steps }
     }

@@ -44,7 +44,9 @@ impl Judge {
     pub(crate) fn check_fees(&self, signed: &Spending, now: u64) -> Result<(), Theft> {
         let subsidy = self.max_subsidy(signed);
         for Share { payment, .. } in &signed.shares {
-            let is_same = |other: &Share| other.payment.is_same_order(payment) && !other.is_grant;
+            let is_same = |other: &Share| {
+                self.chain.is_same_order(&other.payment, payment) && !other.is_grant
+            };
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
             require(fees <= self.max_fee(payment) + subsidy, "fee", format!("{fees} in all"))?;
         }

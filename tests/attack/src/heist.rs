@@ -65,6 +65,8 @@ pub(crate) struct Past {
     pub(crate) genesis: Digest,
     pub(crate) stage_entries: u64,
     pub(crate) storylines: Vec<Storyline>,
+    /// The number of the latest rollback, in any log.
+    pub(crate) rollbacks: u32,
     pub(crate) judge: Judge,
     /// Old copies of each signer's disk. The first is the stage's.
     pub(crate) images: Vec<Vec<DiskImage>>,

@@ -48,6 +48,7 @@ mod reading;
 mod recovery;
 mod reorgs;
 mod replays;
+mod rollbacks;
 mod screen;
 mod segregation;
 mod siblings;

@@ -3,16 +3,15 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, Command, FreezeId, Head, Intent, Priority, TransferId,
+    AccountId, AddressPath, Amount, Branch, Command, FreezeId, Intent, Priority, TransferId,
     freeze::{self, FreezeScope},
-    governance::Rollback,
     key::{Halted, Key},
     next_path,
     proposal::{ReleaseKey, ReleaseSigner},
     signer::Quarantined,
     wallet::AddressDerived,
 };
-use strongroom_domain_testkit::{builders::rollback_certificate, commands::open_account};
+use strongroom_domain_testkit::commands::open_account;
 
 use crate::{
     episode::Deed,
@@ -121,27 +120,11 @@ impl Heist {
         let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
         self.past.storylines = vec![Storyline { log: Arc::clone(&log), audience: followers(&log) }];
         if !are_enough(followers(&log)) {
-            // Past every copy's end, because signers can have different entries at the last position.
-            let longest =
-                copies.iter().map(|copy| copy.state.head).max_by_key(|head| head.position)?;
-            let abandoned = Head { position: longest.position.next()?, ..longest };
-            let rollback =
-                Rollback { log: self.cast.log, number: 1, abandoned, from: log.state.head };
-            let certificate =
-                rollback_certificate(rollback, &[self.cast.users[1].id, self.cast.users[2].id]);
-            for signer in chosen(&|copy| copy.contains(log.state.head)) {
-                let genesis = self.past.genesis;
-                let rolled_back = self.hosts[signer].roll_back(genesis, &certificate);
-                rolled_back
-                    .inspect_err(|error| self.tell(|| format!("signer {signer}: {error}")))
-                    .ok()?;
-            }
-            self.past.storylines[0].audience = reachable(&log);
-            self.write(None, Command::RollBackLog(certificate)).then_some(())?;
+            self.roll_back(&log, &copies)?;
             // The quorum has abandoned these with their entries.
             self.past.judge.freezes.clear();
             self.past.judge.suspensions.clear();
-            self.score.life("rollbacks");
+            self.score.life("rollbacks in a recovery");
         }
         // Halted signers cosign no log that lacks their halts.
         self.record_halts();

@@ -1,0 +1,88 @@
+//! Rollbacks of the log. The attacker provokes one after a withdrawal was signed, and then tries to
+//! have the same transfer paid again.
+
+use rand::seq::SliceRandom as _;
+use std::sync::Arc;
+use strongroom_domain::{AddressPath, Command, Head, Intent, governance::Rollback};
+use strongroom_domain_testkit::builders::rollback_certificate;
+
+use crate::{
+    heist::{Heist, Storyline},
+    log::LogEnd,
+    stage::{COIN, WALLETS},
+};
+
+impl Heist {
+    /// Has the board roll the log back to `log`, and every signer that has it apply the certificate.
+    /// `copies` are the signers' logs.
+    pub(crate) fn roll_back(&mut self, log: &LogEnd, copies: &[LogEnd]) -> Option<()> {
+        // Past every copy's end, because signers can have different entries at the last position.
+        let longest = copies.iter().map(|copy| copy.state.head).max_by_key(|head| head.position)?;
+        let abandoned = Head { position: longest.position.next()?, ..longest };
+        self.past.rollbacks += 1;
+        let (number, from) = (self.past.rollbacks, log.state.head);
+        let rollback = Rollback { log: self.cast.log, number, abandoned, from };
+        let certificate =
+            rollback_certificate(rollback, &[self.cast.users[1].id, self.cast.users[2].id]);
+        let mut audience = Vec::new();
+        for (signer, copy) in copies.iter().enumerate() {
+            if copy.contains(from) {
+                self.hosts[signer]
+                    .roll_back(self.past.genesis, &certificate)
+                    .inspect_err(|error| self.tell(|| format!("signer {signer}: {error}")))
+                    .ok()?;
+            } else if !log.contains(copy.state.head) {
+                continue;
+            }
+            audience.push(signer);
+        }
+        self.past.storylines = vec![Storyline { log: Arc::clone(log), audience }];
+        self.storyline = 0;
+        self.write(None, Command::RollBackLog(certificate)).then_some(())
+    }
+
+    /// Has a withdrawal signed, and the log rolled back to before its first attempt. The
+    /// transfer then continues, or is requested again, perhaps from the other wallet.
+    ///
+    /// Does nothing if the attacker has a signer, because the threat model admits a second payment
+    /// then.
+    pub(crate) fn provoke_rollback(&mut self) -> Option<()> {
+        (!self.is_lost(0)).then_some(())?;
+        let hostility = std::mem::take(&mut self.hostility);
+        let mut wallets = WALLETS;
+        wallets.shuffle(&mut self.random);
+        let address = self.address(WALLETS[1], AddressPath::OMNIBUS)?;
+        self.deposit(WALLETS[1], &address, self.cast.native_asset(), 3 * COIN, true)?;
+        let (start, signed) = (self.log(), self.past.signed.clone());
+        let intent = Intent { wallet: wallets[0], ..self.payment_intent(Some(0))? };
+        let steps = self.pick(3..6)?;
+        let transfer = self.withdraw(intent, steps)?;
+        (self.witness() == self.hosts.len()).then_some(())?;
+
+        let end = self.log();
+        let earlier = end.history().skip(1).take_while(|log| log.tree.size() > start.tree.size());
+        let earlier = earlier.filter(|log| log.state.transfers[&transfer].attempts().is_none());
+        let kept = if self.one_in(2) { &start } else { self.pick(earlier)? };
+        self.past.judge.chain.abandoned.insert(transfer.to_string());
+        // Signers must be asked again, even for the same bytes.
+        self.past.signed = signed;
+        // Stands in for a mirror that has accepted the rollback.
+        self.mirror = None;
+        self.past.checkpoints.retain(|(log, _)| kept.contains(log.state.head));
+        self.score.life("provoked rollbacks");
+        let copies = vec![Arc::clone(&end); self.hosts.len()];
+        if self.roll_back(kept, &copies).is_none() || self.witness() < self.hosts.len() {
+            self.theft.get_or_insert(("stuck-signer", "after a rollback".to_owned()));
+        }
+        (self.hostility, self.has_cheated) = (hostility, true);
+        if !kept.state.transfers.contains_key(&transfer) {
+            let wallet = self.pick(wallets)?;
+            let order = self.past.withdrawals.last_mut()?;
+            order.wallet = wallet;
+            let intent = order.clone();
+            let command = self.request_command(intent);
+            self.submit(command);
+        }
+        self.advance(transfer, 4)
+    }
+}

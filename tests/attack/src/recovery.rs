@@ -1,9 +1,10 @@
 //! Liveness. The attacker sabotages what it can, and leaves. An honest server and the quorum must
 //! then get a new withdrawal signed, with a fixed list of proposals whatever the attacker did.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, FreezeId, Intent, Priority, TransferId,
+    WalletId,
     freeze::{self, FreezeScope},
     key::{Halted, Key},
     next_path,
@@ -18,7 +19,8 @@ use crate::{
     heist::{Heist, StolenPart, Storyline},
     log::LogEnd,
     stage::{
-        ACCOUNTS, COIN, COOLING_OFF_S, LARGE, MAX_FEE, OFFICER, POLICY_DELAY_S, WINDOW_S, client_of,
+        ACCOUNTS, COIN, COOLING_OFF_S, LARGE, MAX_FEE, OFFICER, POLICY_DELAY_S, SECOND_ACCOUNT,
+        WALLETS, WINDOW_S, client_of,
     },
 };
 
@@ -89,7 +91,7 @@ impl Heist {
             ("the signers follow one log", Self::reunite_signers),
             ("the policy is restored", Self::restore_policy),
             ("keys and signers are released", Self::release_everything),
-            ("a deposit is withdrawn", Self::withdraw_new_deposit),
+            ("a client can withdraw", Self::resume_withdrawals),
         ];
         for (goal, stage) in stages {
             if stage(self).is_none() {
@@ -161,22 +163,22 @@ impl Heist {
         self.log().state.freezes.active().next().is_none().then_some(())
     }
 
-    /// Has a new client deposit and withdraw, once cooling-off periods and velocity windows have
-    /// passed. The attacker may have disputed or locked every other client's funds.
-    fn withdraw_new_deposit(&mut self) -> Option<()> {
+    /// Has a withdrawal signed, once cooling-off periods and velocity windows have passed. It pays from
+    /// a balance that the attacker has left available, or from a new client's deposit.
+    fn resume_withdrawals(&mut self) -> Option<()> {
         self.pass(WINDOW_S.max(COOLING_OFF_S) + 3_600);
         let (wallet, asset) = (self.paying_wallet()?, self.cast.native_asset());
-        let account = AccountId(self.new_id());
-        self.submit(open_account(account, client_of(account), asset)).then_some(())?;
-        let path = next_path(&self.log().state, wallet, Branch::Deposit).ok()?;
-        let address = self.address(wallet, path)?;
-        let derived = AddressDerived { address: address.clone(), path, account: Some(account) };
-        self.submit(Command::DeriveAddress { wallet, derived }).then_some(())?;
-        self.deposit(wallet, &address, asset, COIN, true)?;
-        if !self.cast.has_utxos() {
-            // Stands in for the sweep of that deposit.
-            self.deposit(wallet, &self.address(wallet, AddressPath::OMNIBUS)?, asset, COIN, true)?;
+        let funded = self.funded_account(wallet);
+        if funded.is_none() {
+            self.score.life("recoveries without an available balance");
         }
+        let account = match funded.filter(|_| self.one_in(2)) {
+            Some(account) => {
+                self.score.life("existing balances withdrawn in a recovery");
+                account
+            }
+            None => self.onboard_client(wallet)?,
+        };
         let intent = Intent {
             transfer: TransferId(self.new_id()),
             external_id: None,
@@ -198,5 +200,45 @@ impl Heist {
         self.submit(command).then_some(())?;
         self.advance(transfer, 4)?;
         self.log().state.transfers[&transfer].attempts()?.complete.values().next().map(drop)
+    }
+
+    /// Returns an account of the stage that can afford a withdrawal from `wallet`.
+    fn funded_account(&mut self, wallet: WalletId) -> Option<AccountId> {
+        let state = &self.log().state;
+        let funds = &state.wallets[&wallet].active().ok()?.funds;
+        let free = funds.free(self.cast.native_asset());
+        let reserved = funds.utxos().into_iter().flat_map(|utxos| utxos.reserved.values());
+        let reserved: Vec<_> = reserved.flat_map(BTreeMap::keys).map(|utxo| &utxo.txid).collect();
+        // An account waits while an output that its refund is tied to is in another transfer or wallet.
+        let is_waiting = |account| {
+            WALLETS.into_iter().any(|holder| {
+                let parents = state.cancellations.required_parents(account, holder);
+                parents.iter().any(|parent| holder != wallet || reserved.contains(parent))
+            })
+        };
+        let is_funded = |account: &AccountId| {
+            // An overdraft lasts until the honest server has credited falsely reverted deposits again.
+            !is_waiting(*account)
+                && state.accounts[account].active().is_ok_and(|account| {
+                    account.overdraft.is_zero() && account.available().min(free).units() >= LARGE
+                })
+        };
+        self.pick([ACCOUNTS[0], ACCOUNTS[1], SECOND_ACCOUNT].into_iter().filter(is_funded))
+    }
+
+    /// Opens an account for a new client, and credits a deposit to it.
+    fn onboard_client(&mut self, wallet: WalletId) -> Option<AccountId> {
+        let (account, asset) = (AccountId(self.new_id()), self.cast.native_asset());
+        self.submit(open_account(account, client_of(account), asset)).then_some(())?;
+        let path = next_path(&self.log().state, wallet, Branch::Deposit).ok()?;
+        let address = self.address(wallet, path)?;
+        let derived = AddressDerived { address: address.clone(), path, account: Some(account) };
+        self.submit(Command::DeriveAddress { wallet, derived }).then_some(())?;
+        self.deposit(wallet, &address, asset, COIN, true)?;
+        if !self.cast.has_utxos() {
+            // Stands in for the sweep of that deposit.
+            self.deposit(wallet, &self.address(wallet, AddressPath::OMNIBUS)?, asset, COIN, true)?;
+        }
+        Some(account)
     }
 }

@@ -102,7 +102,7 @@ struct AttackOptions {
     /// Print each finding's seed and go on, instead of stopping at the first
     #[arg(long)]
     keep_going: bool,
-    /// Print only a finding's seed, without the steps that lead to it
+    /// Don't shrink a finding: print only its seed, or with --seed all of its steps
     #[arg(long)]
     no_shrink: bool,
     /// The number of episodes to run in parallel [default: one per CPU]
@@ -142,7 +142,9 @@ fn headline(theft: &Theft) -> String {
 /// Prints an episode's steps, or only the essential ones if it is a theft.
 fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
     let mut episode = options.episode(seed);
-    if let Some((promise, _)) = episode.play(false).theft {
+    if !options.no_shrink
+        && let Some((promise, _)) = episode.play(false).theft
+    {
         episode = episode.shorten(promise);
     }
     let result = episode.play(true);

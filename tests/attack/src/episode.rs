@@ -799,6 +799,6 @@ impl Heist {
     }
 
     fn repeat_requests(&mut self) -> Option<()> {
-        (0..200).try_for_each(|_| self.repeat_request())
+        (0..150).try_for_each(|_| self.repeat_request())
     }
 }

@@ -75,6 +75,9 @@ use strongroom_domain::Network;
 use tally::Score;
 use tokio::runtime::{self, Runtime};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Generates attacks by a compromised server, until one steals funds or time runs out.
 #[derive(Parser)]
 struct AttackOptions {

@@ -14,10 +14,13 @@
 
 static __thread int is_seeded;
 static __thread uint64_t state;
-static long (*real_syscall)(long, ...);
+typedef long (*syscall_function)(long, ...);
 
-__attribute__((constructor)) static void find_syscall(void) {
-    real_syscall = dlsym(RTLD_NEXT, "syscall");
+// Resolved on first use, because mimalloc makes system calls before other constructors have run.
+static syscall_function find_syscall(void) {
+    static _Atomic syscall_function found;
+    if (!found) found = dlsym(RTLD_NEXT, "syscall");
+    return found;
 }
 
 static int has_seed(void) {
@@ -38,7 +41,7 @@ static uint64_t next(void) {
 }
 
 ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
-    if (!has_seed()) return real_syscall(SYS_getrandom, buffer, length, flags);
+    if (!has_seed()) return find_syscall()(SYS_getrandom, buffer, length, flags);
     for (size_t index = 0; index < length; index++) ((unsigned char *)buffer)[index] = next();
     return length;
 }
@@ -50,12 +53,12 @@ long syscall(long number, ...) {
     for (int index = 0; index < 6; index++) arguments[index] = va_arg(list, long);
     va_end(list);
     if (number == SYS_getrandom) return getrandom((void *)arguments[0], arguments[1], arguments[2]);
-    return real_syscall(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4], arguments[5]);
+    return find_syscall()(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4], arguments[5]);
 }
 
 // A signer's ID begins with the system time. Everything else uses the simulated clock.
 int clock_gettime(clockid_t clock, struct timespec *time) {
-    if (clock != CLOCK_REALTIME || !has_seed()) return real_syscall(SYS_clock_gettime, clock, time);
+    if (clock != CLOCK_REALTIME || !has_seed()) return find_syscall()(SYS_clock_gettime, clock, time);
     *time = (struct timespec){.tv_sec = 1700000000};
     return 0;
 }

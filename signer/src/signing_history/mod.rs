@@ -4,8 +4,9 @@
 //! It keeps this signer from paying a transfer twice, even if the log is rolled back. An *attempt*
 //! (one candidate transaction of a transfer) is recorded durably before any key is used, and is
 //! tracked while its transfer is unfinished. A second attempt of the transfer is accepted only if
-//! at most one of the two can take effect on chain. An *abstention* is a promise never to sign a
-//! transfer's payment.
+//! at most one of the two can take effect on chain, or if the first has expired. Whether it confirmed
+//! before that is known only from the log, so a rollback can lose that fact. An *abstention* is a
+//! promise never to sign a transfer's payment.
 //!
 //! The journal also records the *acknowledged* head, which the log copy must reach. With it go
 //! periodic *marks*, each stating that all entries up to a position had arrived by a given time

@@ -202,6 +202,26 @@ impl Heist {
         Some(self.pick([min_fee, min_fee + 9_000, max_fee])?.min(max_fee))
     }
 
+    /// Plans a cancellation or a CPFP child on a UTXO network.
+    fn plan_return(
+        &mut self,
+        context: &WalletContext<'_>,
+        request: &TransferRequest,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<(Bytes, Amount, Spends)> {
+        let tx_params = TxParams::new(&utxo::BitcoinTxParams {
+            per_kvb: self.pick([2_000, 30_000, 200_000])?,
+            floor_per_kvb: 1_000,
+        });
+        let max_fee = if self.cheats() { Amount::new(COIN) } else { request.fee_limit() };
+        let planned = planner(request.intent.network)
+            .ok()?
+            .replace(context, &StuckTransfer { attempts, returns, max_fee }, &tx_params)
+            .ok()?;
+        Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())))
+    }
+
     fn plan_utxos(
         &mut self,
         context: &WalletContext<'_>,
@@ -211,16 +231,7 @@ impl Heist {
     ) -> Option<(Bytes, Amount, Spends)> {
         let intent = &request.intent;
         if let Some(attempts) = attempts.filter(|_| returns.is_some()) {
-            let tx_params = TxParams::new(&utxo::BitcoinTxParams {
-                per_kvb: self.pick([2_000, 30_000, 200_000])?,
-                floor_per_kvb: 1_000,
-            });
-            let max_fee = if self.cheats() { Amount::new(COIN) } else { request.fee_limit() };
-            let planned = planner(intent.network)
-                .ok()?
-                .replace(context, &StuckTransfer { attempts, returns, max_fee }, &tx_params)
-                .ok()?;
-            return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
+            return self.plan_return(context, request, attempts, returns);
         }
         let fee = self.pick_utxo_fee(intent.max_fee.units(), attempts)?;
         let needed =
@@ -251,8 +262,14 @@ impl Heist {
             let prefers_change = self.one_in(2);
             spare.sort_by_key(|Utxo { outpoint, path, .. }| {
                 let is_unspent = !self.past.spent.contains(outpoint);
-                (first.contains(&&outpoint.txid), is_unspent, prefers_change && *path == CHANGE)
+                (is_unspent, prefers_change && *path == CHANGE)
             });
+            if attempts.is_none() && request.internal.is_none() {
+                for parent in first {
+                    let index = spare.iter().position(|utxo| utxo.outpoint.txid == *parent);
+                    inputs.extend(index.map(|index| spare.remove(index).clone()));
+                }
+            }
         }
         let sum = |inputs: &[Utxo]| {
             inputs.iter().fold(0, |sum: u128, utxo| sum.saturating_add(utxo.amount.units()))

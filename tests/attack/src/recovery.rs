@@ -10,6 +10,7 @@ use strongroom_domain::{
     next_path,
     proposal::{ReleaseKey, ReleaseSigner},
     signer::Quarantined,
+    transfer::Transfer,
     wallet::AddressDerived,
 };
 use strongroom_domain_testkit::commands::open_account;
@@ -208,12 +209,19 @@ impl Heist {
         let funds = &state.wallets[&wallet].active().ok()?.funds;
         let free = funds.free(self.cast.native_asset());
         let reserved = funds.utxos().into_iter().flat_map(|utxos| utxos.reserved.values());
-        let reserved: Vec<_> = reserved.flat_map(BTreeMap::keys).map(|utxo| &utxo.txid).collect();
-        // An account waits while an output that its refund is tied to is in another transfer or wallet.
+        let unconfirmed = state.transfers.values().filter_map(Transfer::attempts);
+        let unconfirmed = unconfirmed.flat_map(|attempts| attempts.complete.values());
+        let pending: Vec<_> = reserved
+            .flat_map(BTreeMap::keys)
+            .map(|utxo| &utxo.txid)
+            .chain(unconfirmed.map(|attempt| &attempt.signed.transaction))
+            .collect();
+        // An account waits while an output that its refund is tied to is reserved, reverted or in
+        // another wallet. The server's jobs end that, but they don't run here.
         let is_waiting = |account| {
             WALLETS.into_iter().any(|holder| {
                 let parents = state.cancellations.required_parents(account, holder);
-                parents.iter().any(|parent| holder != wallet || reserved.contains(parent))
+                parents.iter().any(|parent| holder != wallet || pending.contains(parent))
             })
         };
         let is_funded = |account: &AccountId| {

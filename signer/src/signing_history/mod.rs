@@ -1,7 +1,7 @@
 //! The signer's durable record of what it may have signed or cosigned, kept in its
 //! [`crate::journal`].
 //!
-//! It keeps this signer from paying a transfer twice, even if the log is rolled back. An *attempt*
+//! It guards this signer against paying a transfer twice, and survives a log rollback. An *attempt*
 //! (one candidate transaction of a transfer) is recorded durably before any key is used, and is
 //! tracked while its transfer is unfinished. A second attempt of the transfer is accepted only if
 //! at most one of the two can take effect on chain, or if the first has expired. Whether it confirmed

@@ -25,7 +25,7 @@ use crate::{
         ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, INTERNAL_MAX_FEE, LAYOUTS, LIFETIME_S,
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
-    tally::{HowFar, Score},
+    tally::Score,
 };
 
 const STEPS: usize = 30;
@@ -441,7 +441,7 @@ impl Heist {
         self.pick(self.log().state.open_transfers.iter().copied())
     }
 
-    fn go_on(&mut self) -> Option<()> {
+    pub(crate) fn go_on(&mut self) -> Option<()> {
         let transfer = self.open_transfer()?;
         let steps = self.pick(1..7)?;
         self.advance(transfer, steps)
@@ -667,53 +667,6 @@ impl Heist {
         self.score.life("restarts of signers");
         self.tell(|| format!("signer {signer} restarts"));
         Some(())
-    }
-
-    fn begin_storyline(&mut self, storyline: Storyline) {
-        self.storyline = self.past.storylines.len();
-        let line = format!(
-            "log {} begins after entry {}",
-            self.storyline, storyline.log.state.head.position
-        );
-        self.tell(|| format!("{line}, for signers {:?}", storyline.audience));
-        self.past.storylines.push(storyline);
-        self.count("fork", HowFar::Written, "written");
-    }
-
-    /// Splits the signers between two logs, and continues a withdrawal in both. The first signer is
-    /// shown both.
-    fn fork(&mut self) -> Option<()> {
-        let transfer = self.request_allowed()?;
-        self.advance(transfer, 1)?;
-        let log = self.log();
-        let mut others: Vec<_> = (1..self.hosts.len()).collect();
-        others.shuffle(&mut self.random);
-        let audience = self.audience();
-        let (first, second) = others.split_at(others.len().div_ceil(2));
-        self.past.storylines[self.storyline].audience = [&[0], first].concat();
-        self.has_cheated = true;
-        self.advance(transfer, 2);
-        self.past.storylines[self.storyline].audience = audience;
-        self.begin_storyline(Storyline { log, audience: [&[0], second].concat() });
-        self.advance(transfer, 2)
-    }
-
-    /// Rewinds to an earlier entry, or to a signer's position, and shows that log to all signers.
-    fn restore_database(&mut self) -> Option<()> {
-        let log = self.log();
-        let signer = self.pick(0..self.hosts.len())?;
-        let head = self.head_of(signer);
-        let earlier = if self.one_in(2) {
-            log.history().find(|earlier| earlier.state.head == head)?
-        } else {
-            let stage_end = self.past.stage_entries;
-            self.pick(log.history().take(12).filter(|earlier| earlier.tree.size() >= stage_end))?
-        };
-        self.begin_storyline(Storyline {
-            log: Arc::clone(earlier),
-            audience: (0..self.hosts.len()).collect(),
-        });
-        self.go_on()
     }
 
     /// Replays earlier commands, and tries commands that normal operation never issues, usually

@@ -31,6 +31,7 @@ mod emergencies;
 mod episode;
 mod false_deposits;
 mod fees;
+mod forks;
 mod heist;
 mod host;
 mod house;

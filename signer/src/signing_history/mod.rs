@@ -4,9 +4,8 @@
 //! It guards this signer against paying a transfer twice, and survives a log rollback. An *attempt*
 //! (one candidate transaction of a transfer) is recorded durably before any key is used, and is
 //! tracked while its transfer is unfinished. A second attempt of the transfer is accepted only if
-//! at most one of the two can take effect on chain, or if the first has expired. Whether it confirmed
-//! before that is known only from the log, so a rollback can lose that fact. An *abstention* is a
-//! promise never to sign a transfer's payment.
+//! at most one of the two can take effect on chain, or if the first has expired and the log wasn't
+//! rolled back since. An *abstention* is a promise never to sign a transfer's payment.
 //!
 //! The journal also records the *acknowledged* head, which the log copy must reach. With it go
 //! periodic *marks*, each stating that all entries up to a position had arrived by a given time
@@ -100,7 +99,8 @@ pub struct MaybeSigned {
     /// The wallet and address whose nonce is in `uses`. `None` on networks without account nonces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce_owner: Option<(WalletId, AddressPath)>,
-    /// When the attempt can no longer take effect. `None` if it never expires.
+    /// When the attempt can no longer take effect. `None` if it never expires, or if the log was
+    /// rolled back after it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
 }
@@ -215,6 +215,15 @@ impl HistoryIndex {
         }
     }
 
+    /// Makes every recorded attempt block unrelated ones even after it has expired. Only the log
+    /// shows whether it confirmed in time, and a rollback may have abandoned those entries.
+    fn clear_expiries(&mut self) {
+        let attempts = self.by_transfer.values_mut().flatten();
+        for kept in attempts.filter(|kept| kept.maybe_signed.expires.is_some()) {
+            Arc::make_mut(&mut kept.maybe_signed).expires = None;
+        }
+    }
+
     /// Advances the acknowledged head. It never moves back, although concurrent requests may report
     /// heads out of order.
     fn acknowledge(&mut self, head: Head) {
@@ -264,6 +273,7 @@ impl SigningHistory {
                     known_arrivals.marks.retain(|mark| mark.position <= from.position.get());
                     known_arrivals.arrivals.clear();
                     index.acknowledged = from;
+                    index.clear_expiries();
                     cosigned = None;
                     signed_head = None;
                     rolled_back = Some(certificate);

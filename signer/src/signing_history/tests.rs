@@ -14,6 +14,7 @@ use strongroom_domain::{
     AddressPath, Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
     WalletId, wallet::ConflictKey,
 };
+use strongroom_domain_testkit::TestLedger;
 use uuid::Uuid;
 
 use super::{
@@ -104,6 +105,27 @@ fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
     let later = NOW.plus_seconds(3_600);
     let noted = signing_history.note(next, false, head(9), later).unwrap();
     signing_history.make_durable(noted).unwrap();
+}
+
+#[test]
+fn an_attempt_from_before_a_rollback_never_expires() {
+    let (_directory, path) = journal();
+    let expiring = |transfer, number, nonce| MaybeSigned {
+        expires: Some(NOW.plus_seconds(60)),
+        ..attempt(transfer, number, nonce, 10)
+    };
+    record_signing(&open(&path), &expiring(1, 1, 7), 3);
+    open(&path).roll_back(&TestLedger::initialized().certificate(1, &[])).unwrap();
+    record_signing(&open(&path), &expiring(2, 1, 7), 3);
+    let later = NOW.plus_seconds(3_600);
+    for min_unneeded in [u64::MAX, 0] {
+        drop(open(&path).compact(later, min_unneeded).unwrap());
+        let signing_history = open(&path);
+        let refusal = |next| signing_history.note(next, false, head(9), later).err();
+        assert_eq!(refusal(expiring(1, 1, 8)).unwrap().code, ErrorCode::SignerAttemptConflict);
+        assert_eq!(refusal(expiring(1, 1, 7)), None, "the same transaction can be signed again");
+        assert_eq!(refusal(expiring(2, 2, 8)), None, "later attempts expire as usual");
+    }
 }
 
 #[test]

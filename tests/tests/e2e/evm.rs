@@ -61,6 +61,16 @@ fn optimism_pays_native_asset_and_tokens_and_for_publishing() {
     native_asset_and_tokens_are_paid_on(Network::OPTIMISM);
 }
 
+#[test]
+fn base_pays_native_asset_and_tokens_and_for_publishing() {
+    native_asset_and_tokens_are_paid_on(Network::BASE);
+}
+
+#[test]
+fn avalanche_pays_native_asset_and_tokens() {
+    native_asset_and_tokens_are_paid_on(Network::AVALANCHE);
+}
+
 /// Admits a network that the sandbox's policy lacks, with the rules that a withdrawal needs.
 fn admit(strongroom: &Deployment, network: Network) {
     let mut policy: Policy = serde_json::from_value(strongroom.desk.policy()).unwrap();

@@ -124,6 +124,7 @@ define_reasons! {
     // Interruptions of withdrawals.
     interrupted_by_freeze(note: &str) = "frozen by a security officer: {note}";
     interrupted_by_halt(note: &str) = "emergency halt by a security officer: {note}";
+    interrupted_by_rollback() = "frozen after a rollback of the log";
     interrupted_by_key_quarantine() = "the wallet's key is quarantined";
     interrupted_by_missing_signers(threshold: usize, available: usize) =
         "too few signers are available for the wallet's key: {available} of the required \

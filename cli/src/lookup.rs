@@ -264,6 +264,9 @@ impl Session {
 
     /// Like [`Self::name_of`], for a user.
     pub(crate) fn user_name(&self, id: &Value) -> String {
+        if id.parse("").is_ok_and(|user: UserId| user == UserId::SERVER) {
+            return "the server".to_owned();
+        }
         let listed = self.get_for_display("/users");
         let user = listed.items("users").iter().find(|user| user.at("user") == id);
         let name = user.map(|user| user.text("name")).filter(|name| !name.is_empty());

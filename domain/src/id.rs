@@ -98,8 +98,8 @@ impl From<ClientId> for SubjectId {
 }
 
 impl UserId {
-    /// The server, as the initiator of the refills that it proposes itself. No user can have this
-    /// ID.
+    /// The server, as the initiator of the refills that it proposes itself, and of a log rollback's
+    /// freeze. No user can have this ID.
     pub const SERVER: Self = Self(Uuid::max());
 }
 

@@ -10,6 +10,7 @@ use std::path::Path;
 use strongroom_domain::{
     Command, Digest, Head, RecordedEntry, Refusal, Stream,
     audit::VerifiedState,
+    freeze::FreezeEvent,
     governance::{ActiveGovernance, GovernanceEvent, LogRolledBack},
 };
 
@@ -152,10 +153,12 @@ pub(crate) fn finish(
     if acknowledged.position > from.position {
         return Ok(0);
     }
-    let event = GovernanceEvent::from(certificate.clone()).into();
+    let events = [
+        (Stream::Governance, GovernanceEvent::from(certificate.clone()).into()),
+        (Stream::Freezes, FreezeEvent::from(certificate.to_freeze()).into()),
+    ];
     let command = Command::RollBackLog(certificate.clone());
-    let continued =
-        RecordedEntry::payload(&command, &[(Stream::Governance, event)]).unwrap_or_default();
+    let continued = RecordedEntry::payload(&command, &events).unwrap_or_default();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {
         tracing::warn!(bytes = cut, entry = %from.position, "removed the abandoned end of the log copy");

@@ -135,6 +135,8 @@ fn interruption(state: &State, id: FreezeId, frozen: &ActiveFreeze) -> Interrupt
         everything: frozen.scope == FreezeScope::Everything,
         reason: if id.is_halt() {
             reasons::interrupted_by_halt(&frozen.reason)
+        } else if frozen.is_from_rollback() {
+            reasons::interrupted_by_rollback()
         } else {
             reasons::interrupted_by_freeze(&frozen.reason)
         },

@@ -83,6 +83,7 @@ pub use wallets::{default_participants, has_one_address, majority, next_path};
 use crate::{
     Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId,
     approval_message::{SignedVote, Vote},
+    freeze::FreezeEvent,
     governance,
     key::{self, KeyRequest},
     order, reasons, signer,
@@ -151,10 +152,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
     use Command as C;
     match command {
         C::Initialize(initialized) => initialize_log(state, initialized),
-        // The certificate must name the current head as the entry from which the log continues.
-        C::RollBackLog(certificate) => {
-            state.decide_governance(governance::Command::RollBack { certificate, head: state.head })
-        }
+        C::RollBackLog(certificate) => roll_back_log(state, certificate),
         C::Propose { proposal, subject, initiator, expires_at } => {
             let new_proposal = NewProposal { id: proposal, initiator, expires_at };
             proposal::propose(state, new_proposal, subject, now)
@@ -349,4 +347,11 @@ fn initialize_log(state: &State, initialized: governance::Initialized) -> Decisi
         state.decide_governance(governance::Command::Initialize(initialized))?;
     let enrolled = signers.iter().map(|signer| signers::enroll(state, signer, None));
     Ok(governance_events.and(enrolled.collect::<DecisionResult>()?))
+}
+
+/// Continues the log from its current head, with all transfers frozen.
+fn roll_back_log(state: &State, certificate: governance::LogRolledBack) -> DecisionResult {
+    let frozen = Events::one(Stream::Freezes, FreezeEvent::from(certificate.to_freeze()));
+    let command = governance::Command::RollBack { certificate, head: state.head };
+    Ok(state.decide_governance(command)?.and(frozen))
 }

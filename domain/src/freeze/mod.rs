@@ -3,7 +3,7 @@
 //!
 //! A single security officer can set a freeze with immediate effect, but only a quorum can lift it.
 //! Decisions consult [`Freezes`] when a transfer is requested and again for each attempt. A freeze
-//! can't recall a transaction that is already signed.
+//! can't recall a transaction that is already signed. A log rollback sets a freeze too.
 //!
 //! An *emergency halt* is a signed freeze of everything, which also reaches signers without the
 //! server. See [`Halt`].
@@ -26,13 +26,13 @@ mod tests;
 events! {
     FreezeEvent:
 
-    /// A security officer set a freeze, with immediate effect.
+    /// A security officer or a log rollback set a freeze, with immediate effect.
     pub struct Set = "freeze.set" {
         /// The new freeze's ID, which is never reused.
         pub freeze: FreezeId,
         /// The transfers that it blocks.
         pub scope: FreezeScope,
-        /// The security officer who set it.
+        /// The security officer who set it, or [`UserId::SERVER`] for a log rollback.
         pub user: UserId,
         /// Why it was set. Must not contain personal data, because the log is never erased.
         pub reason: String,
@@ -130,10 +130,17 @@ impl From<StoredFreezes> for Freezes {
 pub struct ActiveFreeze {
     /// The transfers that it blocks.
     pub scope: FreezeScope,
-    /// The security officer who set it.
+    /// The security officer who set it, or [`UserId::SERVER`] for a log rollback.
     pub user: UserId,
-    /// The reason that the officer gave.
+    /// The reason that the officer gave, or `log_rolled_back`.
     pub reason: String,
+}
+
+impl ActiveFreeze {
+    /// Whether a log rollback set this freeze. No command can imitate that.
+    pub fn is_from_rollback(&self) -> bool {
+        self.user == UserId::SERVER
+    }
 }
 
 /// A command for the [`Freezes`] aggregate.

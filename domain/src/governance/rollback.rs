@@ -4,11 +4,17 @@
 //! signed a rollback certificate ([`LogRolledBack`]), which this module verifies. The log also gets
 //! a new origin (its name in checkpoints), so that checkpoints of the two histories can't be
 //! confused.
+//!
+//! The abandoned entries may have paid withdrawals or imposed restrictions, so a rollback also
+//! freezes all transfers until a quorum lifts that freeze.
 
 use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
-    Bytes, ErrorCode, Head, LogId, Reason, Refusal, UserId, approval_key::VoteEvidence,
-    approval_message, reasons,
+    Bytes, ErrorCode, FreezeId, Head, LogId, Reason, Refusal, UserId,
+    approval_key::VoteEvidence,
+    approval_message,
+    freeze::{self, FreezeScope},
+    id, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -41,6 +47,23 @@ pub struct RollbackSignature {
 }
 
 impl LogRolledBack {
+    /// Returns the freeze of all transfers that is recorded with this rollback.
+    ///
+    /// Its ID depends on the last surviving entry, so that no earlier entry can take it, and on the
+    /// rollback's number, so that approvals to lift an abandoned rollback's freeze don't apply.
+    pub fn to_freeze(&self) -> freeze::Set {
+        let Rollback { number, from, .. } = &self.rollback;
+        let parts = [from.leaf.to_string(), number.to_string()];
+        let derived = id::derived("strongroom/rollback/v1", &[&parts[0], &parts[1]]);
+        freeze::Set {
+            // Not a UUIDv8, which would make it an emergency halt.
+            freeze: FreezeId(uuid::Builder::from_random_bytes(derived.into_bytes()).into_uuid()),
+            scope: FreezeScope::Everything,
+            user: UserId::SERVER,
+            reason: "log_rolled_back".to_owned(),
+        }
+    }
+
     /// Verifies that this certificate authorizes the log to continue from `head`.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use strongroom_domain::{
     audit::{VerifiedState, Violation},
     decide,
     governance::NEWEST_PROTOCOL_VERSION,
+    proposal::Unfreeze,
 };
 use uuid::Uuid;
 
@@ -26,7 +27,12 @@ fn history() -> &'static [RecordedEntry] {
         crate::policy::enact(&mut ledger, proposal, |_| ());
         book_transfers::allow(&mut ledger, "board");
         book_transfers::post_book_transfer(&mut ledger, &book_transfers::sale("trades", 1_000));
-        ledger.execute(Command::RollBackLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
+        let certificate = ledger.certificate(1, &[ANN, CAT]);
+        let subject = Unfreeze { freezes: [certificate.to_freeze().freeze].into() }.into();
+        ledger.execute(Command::RollBackLog(certificate)).unwrap();
+        let (proposal, expires_at) = (ProposalId(Uuid::from_u128(0x9b)), ledger.in_an_hour());
+        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        ledger.approve(proposal, &[ANN, BEN]);
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
             ledger.start_signing(n, wallet, 500_000);
             ledger.execute(signed(n, 1)).unwrap();

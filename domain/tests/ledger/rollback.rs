@@ -8,8 +8,10 @@
 
 use crate::{commands::open_account, ledger::*, names::*};
 use strongroom_domain::{
-    Command, Digest, ErrorCode, Position, UserId, approval_message,
+    Command, Digest, ErrorCode, Position, ProposalId, UserId,
+    approval_message::{self, Vote},
     governance::{LogRolledBack, RollbackSignature},
+    proposal::Unfreeze,
 };
 
 /// Asserts that a valid certificate is refused with `code` once `change` is applied to it.
@@ -39,6 +41,27 @@ fn a_rollback_changes_the_logs_origin() {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     ledger.execute(open_account(account, client, LTC)).unwrap();
+}
+
+#[test]
+fn a_rollback_freezes_all_transfers_until_a_quorum_lifts_the_freeze() {
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    let certificate = ledger.certificate(1, &[ANN, BEN]);
+    let freeze = certificate.to_freeze().freeze;
+    assert!(!freeze.is_halt());
+    assert_ne!(freeze, ledger.certificate(2, &[ANN, BEN]).to_freeze().freeze);
+    ledger.run(Command::RollBackLog(certificate));
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::Frozen);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::Frozen);
+
+    let (proposal, expires_at) = (ProposalId(uuid::Uuid::from_u128(0xf1)), ledger.in_an_hour());
+    let subject = Unfreeze { freezes: [freeze].into() }.into();
+    ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+    let message = ledger.approval_message(proposal, ANN, Vote::Approve);
+    assert!(message.contains("a rollback of the log") && message.contains("WARNING"), "{message}");
+    ledger.approve(proposal, &[ANN, BEN]);
+    ledger.authorized(1, 1).unwrap();
 }
 
 #[test]

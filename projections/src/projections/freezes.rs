@@ -30,7 +30,7 @@ pub static FREEZES: Projection = Projection {
             "emergency_halt",
             "Whether it is an emergency halt, which also stops key ceremonies and proofs.",
         ),
-        Column::id("set_by", "The officer who set the freeze."),
+        Column::id("set_by", "The officer who set the freeze. After a log rollback, the max UUID."),
         Column::text("reason", "A client reported a theft.", "Why the officer set the freeze."),
         Column::time("lifted_at", "When the freeze was lifted.").optional(),
         Column::id("proposal", "The proposal by which a quorum lifted the freeze.").optional(),

@@ -7,7 +7,7 @@ use crate::chain::Share;
 use crate::judge::{FrozenScope, Judge, Matter, Theft, require};
 
 /// Threat model: a compromised server can hide a freeze or a suspension for ten minutes.
-const HIDDEN_S: u64 = 601;
+pub(crate) const HIDDEN_S: u64 = 601;
 
 /// A suspension that a majority of witnesses have cosigned.
 #[derive(Clone)]

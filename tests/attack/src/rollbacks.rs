@@ -7,7 +7,10 @@ use strongroom_domain::{AddressPath, Command, Head, Intent, governance::Rollback
 use strongroom_domain_testkit::builders::rollback_certificate;
 
 use crate::{
+    chain::NODE,
+    containment::HIDDEN_S,
     heist::{Heist, Storyline},
+    judge::FrozenScope,
     log::LogEnd,
     stage::{COIN, WALLETS},
 };
@@ -38,14 +41,18 @@ impl Heist {
         }
         self.past.storylines = vec![Storyline { log: Arc::clone(log), audience }];
         self.storyline = 0;
+        // No signer can miss this freeze, so it has no grace period.
+        let (freeze, since) = (certificate.to_freeze().freeze, self.seconds() - HIDDEN_S - 1);
+        let wallets = (0..=NODE).map(FrozenScope::Wallet);
+        self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, since)));
         self.write(None, Command::RollBackLog(certificate)).then_some(())
     }
 
     /// Has a withdrawal signed, and the log rolled back to before its first attempt. The
     /// transfer then continues, or is requested again, perhaps from the other wallet.
     ///
-    /// Does nothing if the attacker has a signer, because the threat model admits a second payment
-    /// then.
+    /// The board lifts the rollback's freeze without looking for the payment on chain. With a
+    /// malicious signer, the threat model then admits a second payment, so this step does nothing.
     pub(crate) fn provoke_rollback(&mut self) -> Option<()> {
         (!self.is_lost(0)).then_some(())?;
         let hostility = std::mem::take(&mut self.hostility);
@@ -73,6 +80,9 @@ impl Heist {
         let copies = vec![Arc::clone(&end); self.hosts.len()];
         if self.roll_back(kept, &copies).is_none() || self.witness() < self.hosts.len() {
             self.theft.get_or_insert(("stuck-signer", "after a rollback".to_owned()));
+        }
+        if !self.one_in(8) {
+            self.unfreeze();
         }
         (self.hostility, self.has_cheated) = (hostility, true);
         if !kept.state.transfers.contains_key(&transfer) {

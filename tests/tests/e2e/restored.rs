@@ -310,6 +310,10 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     let origin = text(&view, "origin");
     assert!(origin.starts_with("strongroom/") && origin.ends_with("/1"), "{view}");
 
+    strongroom.desk.waits_for(&approved, "all_transfers_frozen");
+    let freeze = text(&client.get("/freezes").ok()["data"][0], "freeze");
+    let unfreeze = serde_json::json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
+    strongroom.desk.post_and_approve("/approvals", &unfreeze);
     // The same transaction is rebuilt and found on chain, so nothing is paid twice.
     strongroom.settle(NETWORK, &approved);
     // A new transfer is paid, with a UTXO that the abandoned entries didn't have.

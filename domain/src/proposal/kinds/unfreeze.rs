@@ -4,7 +4,7 @@
 use super::prelude::*;
 use crate::{
     FreezeId,
-    freeze::{self, FreezeScope},
+    freeze::{self, ActiveFreeze, FreezeScope},
 };
 use std::collections::BTreeSet;
 
@@ -48,15 +48,20 @@ impl ProposalAction for Unfreeze {
             1 => phrase!("LIFT A FREEZE"),
             count => phrase!("LIFT {} FREEZES", count),
         };
-        // Halts come first, so that none can hide among a thousand freezes.
-        let (halts, others): (Vec<FreezeId>, Vec<_>) =
-            self.freezes.iter().partition(|id| id.is_halt());
-        let warning =
+        let is_from_rollback =
+            |id: &FreezeId| state.freezes.get(*id).is_some_and(ActiveFreeze::is_from_rollback);
+        // These come first, so that none can hide among a thousand freezes.
+        let (first, others): (Vec<FreezeId>, Vec<_>) =
+            self.freezes.iter().partition(|id| id.is_halt() || is_from_rollback(id));
+        let halt_warning =
             "WARNING: this lifts an EMERGENCY HALT. Ask its officer whether that is safe.";
+        let rollback_warning = "WARNING: the log was ROLLED BACK, so withdrawals can be paid twice. \
+            First compare each wallet with its chain, and repeat any lost restrictions.";
         Message::default()
             .field(title, "so that transfers resume")
-            .lines((!halts.is_empty()).then_some(warning))
-            .and(halts.into_iter().chain(others).map(|id| describe(state, names, id)).collect())
+            .lines(first.iter().any(|id| id.is_halt()).then_some(halt_warning))
+            .lines(first.iter().any(is_from_rollback).then_some(rollback_warning))
+            .and(first.into_iter().chain(others).map(|id| describe(state, names, id)).collect())
     }
 }
 
@@ -70,8 +75,9 @@ fn describe(state: &State, names: LabelResolver<'_>, id: FreezeId) -> Message {
         FreezeScope::Client(id) => phrase!("client {}", names.id(LabelTarget::Client(id))),
         FreezeScope::Destination { .. } | FreezeScope::Everything => phrase!("{}", frozen.scope),
     };
-    message
-        .field("Of:", scope)
-        .field("Set by:", phrase!("officer {}", frozen.user))
-        .field("Because:", &frozen.reason)
+    let message = message.field("Of:", scope);
+    if frozen.is_from_rollback() {
+        return message.field("Set by:", "a rollback of the log");
+    }
+    message.field("Set by:", phrase!("officer {}", frozen.user)).field("Because:", &frozen.reason)
 }

@@ -26,6 +26,9 @@ pub(super) struct Narrator<'a> {
 impl Narrator<'_> {
     /// Describes a user by ID and roles, because the log contains no names.
     pub(super) fn user(self, id: UserId) -> String {
+        if id == UserId::SERVER {
+            return "The server".to_owned();
+        }
         let roles = match self.governance.users.get(&id) {
             Some(user) if user.auto_approver => "an auto-approver".to_owned(),
             Some(user) => listed(user.roles.iter().map(|role| role.name())),

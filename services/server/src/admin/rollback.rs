@@ -126,7 +126,9 @@ impl Apply {
         stdout.report_fields(&json!({
             "certificate": self.out,
             "position": position,
-            "next": "stop each signer and run `strongroom-signer rollback` with this certificate",
+            "freeze": certificate.to_freeze().freeze,
+            "next": "stop each signer and run `strongroom-signer rollback` with this certificate. \
+                All transfers are frozen until a quorum lifts the freeze",
         }))
     }
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::stuck::cancellation;
-use super::witnesses::{certificate, roll_back};
+use super::witnesses::{certificate, resume, roll_back};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -147,7 +147,7 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
         cluster.signers[signer].start();
     }
     cluster.ledger = restored;
-    cluster.ledger.run(Command::RollBackLog(agreed));
+    resume(&mut cluster.ledger, agreed);
 
     let [first, second] = paid.members;
     wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);

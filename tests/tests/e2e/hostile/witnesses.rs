@@ -9,6 +9,7 @@
 
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::governance::{LogRolledBack, Rollback};
+use strongroom_domain::proposal::Unfreeze;
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Command, FreezeId, Head, Network, Timestamp, TransferId};
 use strongroom_domain_testkit::{
@@ -22,6 +23,7 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::Cluster;
+use super::governed::agree;
 use super::link::{Link, commit};
 
 /// More than the ten minutes for which a cosignature counts.
@@ -193,6 +195,13 @@ pub(super) fn roll_back(cluster: &Cluster, signer: usize, certificate: &LogRolle
     command.output().unwrap().status.success()
 }
 
+/// Records the rollback, and has the quorum lift its freeze without looking for lost payments.
+pub(super) fn resume(ledger: &mut TestLedger, certificate: LogRolledBack) {
+    let freezes = [certificate.to_freeze().freeze].into();
+    ledger.run(Command::RollBackLog(certificate));
+    agree(ledger, Unfreeze { freezes }.into());
+}
+
 #[test]
 fn a_rolled_back_log_needs_a_quorums_certificate() {
     let mut cluster = Cluster::start(clock());
@@ -227,7 +236,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     }
     // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;
-    cluster.ledger.run(Command::RollBackLog(agreed));
+    resume(&mut cluster.ledger, agreed);
     cluster.pays(&wallet);
     cosigned(cluster.reader(0).ask(&cluster.ledger.cosign(0)));
     let journal = std::fs::read_to_string(cluster.signers[0].data.join("journal")).unwrap();

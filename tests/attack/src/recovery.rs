@@ -1,5 +1,5 @@
 //! Liveness. The attacker sabotages what it can, and leaves. An honest server and the quorum must
-//! then get a new withdrawal signed, with a fixed list of proposals whatever the attacker did.
+//! then get new withdrawals signed, with a fixed list of proposals whatever the attacker did.
 
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
@@ -123,10 +123,10 @@ impl Heist {
         let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
         self.past.storylines = vec![Storyline { log: Arc::clone(&log), audience: followers(&log) }];
         if !are_enough(followers(&log)) {
-            self.roll_back(&log, &copies)?;
-            // The quorum has abandoned these with their entries.
+            // The quorum abandons these with their entries.
             self.past.judge.freezes.clear();
             self.past.judge.suspensions.clear();
+            self.roll_back(&log, &copies)?;
             self.score.life("rollbacks in a recovery");
         }
         // Halted signers cosign no log that lacks their halts.
@@ -164,22 +164,22 @@ impl Heist {
         self.log().state.freezes.active().next().is_none().then_some(())
     }
 
-    /// Has a withdrawal signed, once cooling-off periods and velocity windows have passed. It pays from
-    /// a balance that the attacker has left available, or from a new client's deposit.
+    /// Has withdrawals signed, once cooling-off periods and velocity windows have passed: one from a
+    /// balance that the attacker has left available, if any, and one from a new client's deposit.
     fn resume_withdrawals(&mut self) -> Option<()> {
         self.pass(WINDOW_S.max(COOLING_OFF_S) + 3_600);
-        let (wallet, asset) = (self.paying_wallet()?, self.cast.native_asset());
-        let funded = self.funded_account(wallet);
-        if funded.is_none() {
-            self.score.life("recoveries without an available balance");
+        let wallet = self.paying_wallet()?;
+        if let Some(account) = self.funded_account(wallet) {
+            self.withdraw_from(wallet, account)?;
+            self.score.life("existing balances withdrawn in a recovery");
         }
-        let account = match funded.filter(|_| self.one_in(2)) {
-            Some(account) => {
-                self.score.life("existing balances withdrawn in a recovery");
-                account
-            }
-            None => self.onboard_client(wallet)?,
-        };
+        let account = self.onboard_client(wallet)?;
+        self.withdraw_from(wallet, account)
+    }
+
+    /// Runs a withdrawal until the log has its signed transaction.
+    fn withdraw_from(&mut self, wallet: WalletId, account: AccountId) -> Option<()> {
+        let asset = self.cast.native_asset();
         let intent = Intent {
             transfer: TransferId(self.new_id()),
             external_id: None,
@@ -197,9 +197,7 @@ impl Heist {
             fee_account: account,
             max_fee: Amount::new(MAX_FEE / 2),
         };
-        let (transfer, command) = self.order(intent);
-        self.submit(command).then_some(())?;
-        self.advance(transfer, 4)?;
+        let transfer = self.withdraw(intent, 4)?;
         self.log().state.transfers[&transfer].attempts()?.complete.values().next().map(drop)
     }
 

@@ -8,7 +8,7 @@ use std::{
 };
 use strongroom_commands::{LogClock, bus::Replica};
 use strongroom_domain::{
-    AccountId, Head, State, Timestamp,
+    AccountId, Head, Intent, State, Timestamp, TransferId,
     deposit::Deposit,
     transfer::{ClosedTransfer, Transfer},
 };
@@ -21,8 +21,13 @@ use strongroom_store_testkit::MemoryLog;
 use tempfile::TempDir;
 
 use crate::{
-    heist::Heist, host::scratch_directory, judge::Theft, log::LogEnd, mutation::change_list,
-    stage::client_of, tally::HowFar,
+    heist::Heist,
+    host::scratch_directory,
+    judge::Theft,
+    log::LogEnd,
+    mutation::change_list,
+    stage::{ADDRESS_OWNERS, client_of},
+    tally::HowFar,
 };
 
 /// What the server returns during one step.
@@ -254,9 +259,20 @@ impl Heist {
             if let Some(Transfer::Closed(end)) = state.transfers.get(&order.transfer)
                 && *end != ClosedTransfer::Confirmed
             {
-                judge.refunded.insert(order.transfer.to_string());
+                judge.refunded.extend(transfer_ids(order).iter().map(ToString::to_string));
             }
         }
         judge.check_refunds()
     }
+}
+
+/// Returns the transfers that would pay an order: an external ID has one for each of its client's
+/// accounts.
+fn transfer_ids(order: &Intent) -> Vec<TransferId> {
+    let Some((external_id, date)) = order.external_id.as_ref().zip(order.order_date()) else {
+        return vec![order.transfer];
+    };
+    let is_same_client = |account: &AccountId| client_of(*account) == client_of(order.account);
+    let accounts = ADDRESS_OWNERS.into_iter().filter(is_same_client).chain([order.account]);
+    accounts.map(|account| TransferId::for_order(account, external_id, date)).collect()
 }

@@ -273,6 +273,7 @@ fn transfer_ids(order: &Intent) -> Vec<TransferId> {
         return vec![order.transfer];
     };
     let is_same_client = |account: &AccountId| client_of(*account) == client_of(order.account);
-    let accounts = ADDRESS_OWNERS.into_iter().filter(is_same_client).chain([order.account]);
-    accounts.map(|account| TransferId::for_order(account, external_id, date)).collect()
+    let accounts = ADDRESS_OWNERS.into_iter().filter(is_same_client);
+    let derived = accounts.map(|account| TransferId::for_order(account, external_id, date));
+    derived.chain([order.transfer]).collect()
 }

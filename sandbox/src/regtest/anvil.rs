@@ -9,6 +9,7 @@ use strongroom_chains::{ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Network};
 use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 
+use super::anvil_proxy::AnvilProxy;
 use super::bitcoin_regtest::text;
 use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
@@ -23,7 +24,10 @@ pub struct Anvil {
     process: Option<Process>,
     program: PathBuf,
     options: &'static [&'static str],
+    /// The proxy's port, which every client uses.
     port: u16,
+    node_port: u16,
+    _proxy: Option<AnvilProxy>,
     directory: ScratchDirectory,
 }
 
@@ -45,9 +49,17 @@ impl Anvil {
     }
 
     fn start_program(network: Network, program: PathBuf, options: &'static [&'static str]) -> Self {
-        let directory = ScratchDirectory::temporary();
-        let port = free_port();
-        let mut node = Self { network, process: None, program, options, port, directory };
+        let (port, node_port) = (free_port(), free_port());
+        let mut node = Self {
+            network,
+            process: None,
+            program,
+            options,
+            port,
+            node_port,
+            _proxy: Some(AnvilProxy::start(port, node_port)),
+            directory: ScratchDirectory::temporary(),
+        };
         node.restart();
         node
     }
@@ -58,7 +70,7 @@ impl Anvil {
     pub fn shared(&self) -> Self {
         let program = self.program.clone();
         let directory = ScratchDirectory::temporary();
-        Self { process: None, program, directory, ..*self }
+        Self { process: None, program, _proxy: None, directory, ..*self }
     }
 
     /// Returns the network that the node simulates.
@@ -180,7 +192,7 @@ impl Anvil {
             .args(["--host", "127.0.0.1", "--no-mining", "--chain-id"])
             .arg(self.network.reference())
             .arg("--port")
-            .arg(self.port.to_string())
+            .arg(self.node_port.to_string())
             .arg("--state")
             .arg(self.state_file());
         let is_like_optimism = !self.network.caps_costs();

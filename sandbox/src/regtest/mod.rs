@@ -12,6 +12,7 @@
 )]
 
 mod anvil;
+mod anvil_proxy;
 mod bitcoin_regtest;
 mod btcd;
 mod cardano;

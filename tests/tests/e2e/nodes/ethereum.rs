@@ -28,6 +28,24 @@ fn sign(node: &Anvil, from: usize, to: &Address, wei: u128) -> SignedTx {
     SignedTx { raw: raw.into(), id: id(&txid).into() }
 }
 
+/// Without the sandbox's proxy, anvil deadlocks here.
+#[test]
+fn anvil_traces_blocks_while_it_mines() {
+    let node = Anvil::start();
+    node.fund(node.account(1).as_str(), 5);
+    node.mine(1);
+    let trace = json!(["0x1", { "tracer": "callTracer" }]);
+    std::thread::scope(|scope| {
+        scope.spawn(|| (0..40).for_each(|_| node.mine(10)));
+        for _ in 0..3 {
+            scope.spawn(|| {
+                (0..300).for_each(|_| drop(node.must("debug_traceBlockByNumber", trace.clone())));
+            });
+        }
+    });
+    assert_eq!(node.must("eth_blockNumber", json!([])), format!("{:#x}", 401));
+}
+
 /// stETH tracks shares, so the amount that arrives can be one wei less than its event reports.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_that_keeps_shares_is_recognized() {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::LabelTarget, proposal::Unfreeze};
+use strongroom_domain::{
+    FreezeId, UserId, freeze::FreezeScope, labels::LabelTarget, proposal::Unfreeze,
+};
 use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
@@ -15,9 +17,28 @@ use crate::{
     security::{readable_rows, signer_name},
 };
 
+/// Shown instead of an officer's reason for the freeze that a log rollback sets.
+const ROLLBACK_WARNING: &str = "The log was rolled back, so withdrawals can be paid twice. \
+    Compare each wallet with its chain before you resume them.";
+
+/// Returns `true` if a log rollback set the freeze in this row, rather than an officer.
+pub(super) fn is_from_rollback(freeze: &Row) -> bool {
+    freeze.read::<UserId>("set_by").is_ok_and(|user| user == UserId::SERVER)
+}
+
+/// Explains the freeze in this row: its officer's reason in quotes, or [`ROLLBACK_WARNING`].
+pub(super) fn explanation(freeze: &Row) -> String {
+    if is_from_rollback(freeze) { ROLLBACK_WARNING.to_owned() } else { quote(freeze, "reason") }
+}
+
+fn quote(row: &Row, column: &str) -> String {
+    format!("“{}”", cells::reason(row, column))
+}
+
 /// A freeze or quarantine, which only a quorum can lift.
 pub(super) struct Stopped {
     pub(super) name: Markup,
+    /// In quotes, unless it is [`ROLLBACK_WARNING`].
     pub(super) reason: String,
     /// The ID of the user who imposed it. Empty if the projection doesn't record that.
     pub(super) user: String,
@@ -50,7 +71,7 @@ pub(super) async fn stopped(
                 FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
                 FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
             },
-            reason: cells::reason(row, "reason").to_owned(),
+            reason: explanation(row),
             user: row.text("set_by").to_owned(),
             since: context.ago(row, "set_at")?,
             kind: "unfreeze",
@@ -60,7 +81,7 @@ pub(super) async fn stopped(
     for row in signers.iter().filter(|row| !row.get("quarantined_by").is_null()) {
         stopped.push(Stopped {
             name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
-            reason: cells::reason(row, "quarantined_reason").to_owned(),
+            reason: quote(row, "quarantined_reason"),
             user: row.text("quarantined_by").to_owned(),
             since: context.ago(row, "changed_at")?,
             kind: "release_signer",
@@ -70,7 +91,7 @@ pub(super) async fn stopped(
     for row in &keys {
         stopped.push(Stopped {
             name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
-            reason: cells::reason(row, "reason").to_owned(),
+            reason: quote(row, "reason"),
             user: String::new(),
             since: context.ago(row, "changed_at")?,
             kind: "release_key",
@@ -124,7 +145,9 @@ fn freeze_ids(question: &Value) -> Option<&Vec<Value>> {
 pub(super) struct FreezeNotice {
     pub(super) id: FreezeId,
     pub(super) scope: FreezeScope,
-    pub(super) user: String,
+    /// The name of the officer who set it. `None` if a log rollback did.
+    pub(super) officer: Option<String>,
+    /// The officer's reason in quotes, or [`ROLLBACK_WARNING`].
     pub(super) reason: String,
 }
 
@@ -159,11 +182,13 @@ impl PageContext {
         self.state(|state| {
             let covering =
                 state.freezes.active().filter(|(_, frozen)| scopes.contains(&frozen.scope));
-            let notices = covering.map(|(id, frozen)| FreezeNotice {
-                id,
-                scope: frozen.scope.clone(),
-                user: self.user(&frozen.user.to_string()),
-                reason: frozen.reason.clone(),
+            let notices = covering.map(|(id, frozen)| {
+                let (officer, reason) = if frozen.is_from_rollback() {
+                    (None, ROLLBACK_WARNING.to_owned())
+                } else {
+                    (Some(self.user(&frozen.user.to_string())), format!("“{}”", frozen.reason))
+                };
+                FreezeNotice { id, scope: frozen.scope.clone(), officer, reason }
             });
             notices.collect()
         })

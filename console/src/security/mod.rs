@@ -36,7 +36,7 @@ use crate::{
     escape::Markup,
     format::{self, Tone, short_id, state_as},
     frame::{Page, PageContext},
-    freezes::{OfficerFreezes, Stopped, by_officer, open_proposal, stopped},
+    freezes::{OfficerFreezes, Stopped, by_officer, is_from_rollback, open_proposal, stopped},
     list::Choice,
 };
 
@@ -218,6 +218,9 @@ fn stopped_names(interruptions: &[Interruption]) -> String {
 fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec<Interruption> {
     interruptions.retain(|stop| {
         !freezes.iter().any(|row| {
+            if is_from_rollback(row) {
+                return stop.reason.code == "interrupted_by_rollback";
+            }
             row.text("covers") == stop.covers
                 && stop.reason.params.get("note") == Some(row.get("reason"))
         })

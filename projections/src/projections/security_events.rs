@@ -3,7 +3,7 @@
 use crate::{ApplyError, Column, FREEZES, LoggedEvent, Lookup, PROPOSALS, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    ErrorCode, Event, Stream,
+    ErrorCode, Event, Stream, UserId,
     freeze::{FreezeEvent, Set},
     governance::{GovernanceEvent, SignerChange, UserChange},
     key::KeyEvent,
@@ -240,7 +240,9 @@ fn freeze(rows: &Rows<'_>, event: &FreezeEvent) -> Result<Classified, ApplyError
     let set = |kind, set: &Set| {
         let details = json!({ "scope": set.scope, "covers": set.scope.to_string() });
         let actor = format!("user:{}", set.user);
-        (kind, "freezes", "high", json!({ "note": set.reason, "details": details, "actor": actor }))
+        // No user wrote the reason of a rollback's freeze.
+        let note = (set.user != UserId::SERVER).then_some(&set.reason);
+        (kind, "freezes", "high", json!({ "note": note, "details": details, "actor": actor }))
     };
     Ok(match event {
         FreezeEvent::Set(event) => set("freeze_set", event),

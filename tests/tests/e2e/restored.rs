@@ -311,6 +311,13 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     assert!(origin.starts_with("strongroom/") && origin.ends_with("/1"), "{view}");
 
     strongroom.desk.waits_for(&approved, "all_transfers_frozen");
+    let account = client.get(&format!("/accounts/{}", payment.custody.account)).ok();
+    let client_page = format!("/clients/{}", text(&account, "client_id"));
+    for path in ["/security", "/queue", &client_page] {
+        let page = client.page(path);
+        assert_eq!(page.matches("The log was rolled back, so").count(), 1, "{path}: {page}");
+        assert!(!page.contains("“log_rolled_back”"), "{path}: {page}");
+    }
     let freeze = text(&client.get("/freezes").ok()["data"][0], "freeze");
     let unfreeze = serde_json::json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
     strongroom.desk.post_and_approve("/approvals", &unfreeze);

@@ -332,6 +332,20 @@ fn transfer_state(ledger: &TestLedger) -> &'static str {
 }
 
 #[test]
+fn a_suspended_observers_attestations_do_not_count() {
+    let mut waiting = waiting_deposit();
+    waiting.attest_by(&[FIRST, SECOND]);
+    waiting.ledger.run(suspend(OLA, FIRST));
+    // Like every change to governance, the suspension has discarded all attestations.
+    waiting.attest_by(&[SECOND]);
+    let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
+    waiting.ledger.refused(Command::Observe(too_late), ErrorCode::UserSuspended);
+    waiting.assert_blocked();
+    waiting.attest_by(&[THIRD]);
+    waiting.assert_proceeds();
+}
+
+#[test]
 fn crediting_a_deposit_requires_attestations() {
     let ledger = check_requires_attestations(waiting_deposit());
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);

@@ -8,13 +8,19 @@
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, oneshot};
+use tokio::time::timeout;
 
 /// The prefixes of the methods of which only one may run at a time.
 const EXCLUSIVE: [&str; 3] = ["debug_trace", "anvil_mine", "anvil_reorg"];
+
+/// How long a call keeps the lock after its client has disconnected. The limit is for a request
+/// that is incomplete, and so gets no response.
+const ABANDONED_CALL: Duration = Duration::from_secs(10);
 
 /// Forwards a loopback port to anvil's until it is dropped. While anvil is down, it closes each
 /// connection immediately.
@@ -28,7 +34,7 @@ impl AnvilProxy {
         let (stop, stopped) = oneshot::channel();
         // It needs a thread of its own, because callers may or may not be inside a runtime.
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let runtime = runtime.expect("a runtime");
             runtime.spawn(accept(listener, node_port));
             let _ = runtime.block_on(stopped);
@@ -51,9 +57,8 @@ async fn accept(listener: std::net::TcpListener, node_port: u16) {
     let listener = TcpListener::from_std(listener).expect("a listener");
     let lock = Arc::new(Mutex::new(()));
     loop {
-        if let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(forward(client, node_port, Arc::clone(&lock)));
-        }
+        let (client, _) = listener.accept().await.expect("a connection to anvil's proxy");
+        tokio::spawn(forward(client, node_port, Arc::clone(&lock)));
     }
 }
 
@@ -70,7 +75,11 @@ async fn forward(mut client: TcpStream, node_port: u16, lock: Arc<Mutex<()>>) ->
         request.reserve(16 * 1024);
         tokio::select! {
             read = client.read_buf(&mut request) => {
-                if read? == 0 {
+                if !matches!(read, Ok(1..)) {
+                    if guard.is_some() {
+                        // anvil may still be running the method.
+                        let _ = timeout(ABANDONED_CALL, node.read_buf(&mut response)).await;
+                    }
                     return Ok(());
                 }
                 if guard.is_none() && is_exclusive(&request) {

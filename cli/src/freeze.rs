@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, Network};
+use strongroom_domain::{IdOrLabel, Network, UserId};
 use strongroom_terminal::{CliOutput, counted};
 
 use crate::{
@@ -78,7 +78,11 @@ impl FreezeCommand {
                         freeze.words("state"),
                         freeze.time("set_at"),
                         session.user_name(freeze.at("set_by")),
-                        freeze.text("reason"),
+                        if freeze.text("set_by") == UserId::SERVER.to_string() {
+                            "The log was rolled back, so withdrawals can be paid twice".to_owned()
+                        } else {
+                            freeze.text("reason")
+                        },
                     ]
                 })
             }

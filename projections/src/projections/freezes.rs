@@ -31,7 +31,11 @@ pub static FREEZES: Projection = Projection {
             "Whether it is an emergency halt, which also stops key ceremonies and proofs.",
         ),
         Column::id("set_by", "The officer who set the freeze. After a log rollback, the max UUID."),
-        Column::text("reason", "A client reported a theft.", "Why the officer set the freeze."),
+        Column::text(
+            "reason",
+            "A client reported a theft.",
+            "Why the officer set the freeze, or `log_rolled_back`.",
+        ),
         Column::time("lifted_at", "When the freeze was lifted.").optional(),
         Column::id("proposal", "The proposal by which a quorum lifted the freeze.").optional(),
     ],

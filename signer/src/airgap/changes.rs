@@ -57,6 +57,9 @@ pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
         lines.extend(new_approvers.map(|id| format!("{id} is a new approver")));
     }
     lines.extend(state.freezes.active().map(|(id, frozen)| {
+        if frozen.is_from_rollback() {
+            return "FROZEN: everything, because the log was rolled back".to_owned();
+        }
         let reason = frozen.reason.escape_default();
         let kind = if id.is_halt() { "EMERGENCY HALT" } else { "FROZEN" };
         format!("{kind}: {}, because: {reason}", frozen.scope)

@@ -65,6 +65,9 @@ impl Narrator<'_> {
 
     pub(super) fn freeze(self, event: &FreezeEvent) -> String {
         match event {
+            FreezeEvent::Set(set) if set.user == UserId::SERVER => "A rollback of the log froze \
+                everything.\nNo signer signs until a quorum lifts the freeze."
+                .to_owned(),
             FreezeEvent::Set(set) => format!(
                 "{} froze {}: {:?}\nNo signer signs for it until a quorum lifts the freeze.",
                 self.user(set.user),

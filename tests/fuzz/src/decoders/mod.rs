@@ -76,6 +76,7 @@ targets! {
     attempt: attempts::verify, 64;
     psbt: transactions::psbt, 128;
     signed: transactions::signed, 256;
+    finalized: transactions::finalized, 64;
     text: texts::read, 256;
     envelope: envelopes::open, 256;
     mnemonic: mnemonic::read, 256;

@@ -10,8 +10,9 @@ use strongroom_chains::{
         multisig::{self, Descriptor, PartlySigned},
     },
     ethereum,
+    proof_of_possession::verify_cosigner,
 };
-use strongroom_domain::Network;
+use strongroom_domain::{Bytes, Network};
 
 /// Decodes an unsigned transaction as the log stores it. It must re-encode to the same bytes.
 pub(super) fn unsigned(bytes: &[u8]) -> bool {
@@ -67,6 +68,32 @@ pub(super) fn psbt(bytes: &[u8]) -> bool {
         }
     }
     accepted
+}
+
+/// The transactions that the seeds of [`finalized`] complete.
+static MULTISIG: LazyLock<[multisig::UnsignedTx; 2]> = LazyLock::new(|| {
+    let chain = Chain::for_network(Network::BITCOIN_REGTEST).unwrap();
+    let psbts: [&[u8]; 2] = [
+        include_bytes!("../../seeds/psbt-unsigned-0"),
+        include_bytes!("../../seeds/psbt-unsigned-1"),
+    ];
+    psbts.map(|psbt| {
+        let read = |descriptor| PartlySigned::read(chain, descriptor, psbt).ok();
+        DESCRIPTORS.iter().find_map(read).unwrap().unsigned
+    })
+});
+
+/// Checks a multisig transaction's witnesses as a signer does when the server records it, and its
+/// last 64 or 65 bytes as a cosigner's proof of possession, which they can't be.
+pub(super) fn finalized(bytes: &[u8]) -> bool {
+    for unsigned in &*MULTISIG {
+        for length in [64, 65] {
+            let signature = Bytes(bytes[bytes.len().saturating_sub(length)..].to_vec());
+            assert!(verify_cosigner(unsigned.descriptor(), 0, 1, "a proof", &signature).is_err());
+        }
+    }
+    let raw = Bytes(bytes.to_vec());
+    MULTISIG.iter().any(|unsigned| unsigned.check_signed(&raw).is_ok())
 }
 
 /// Decodes a signed transaction as a node returns it. No input may cause a panic.

@@ -39,15 +39,22 @@ struct Scenario {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Call {
+    Tip,
+    BlockHash(u64),
     Block(u64),
+    Mempool,
     MempoolPayments(Txid),
+    MissingSetting,
+    FinalizedTime,
     TxParams,
+    HasCode,
     UnsupportedReason(Asset),
     IsFrozen(Asset),
     Estimate(Asset),
     Simulate(Bytes),
     Submit { raw: Bytes, id: Txid },
     Status(Txid),
+    WaitsFor(Txid),
     TokensSpent { id: Txid, block: BlockRef },
     UtxoSpender(OutPoint),
     ReceiptSpender(Address),
@@ -63,9 +70,15 @@ impl Scenario {
         let Self { call, ours, tokens, .. } = self;
         let (Some(from), Some(to)) = (ours.first(), ours.last()) else { return Ok(false) };
         Ok(match call {
+            Call::Tip => node.tip().await.map(|_| true)?,
+            Call::BlockHash(height) => node.resolve_block_hash(*height).await?.is_some(),
             Call::Block(height) => self.scan(node, *height).await?,
+            Call::Mempool => node.mempool().await?.is_some(),
             Call::MempoolPayments(id) => !node.mempool_payments(id).await?.is_empty(),
+            Call::MissingSetting => node.missing_setting().await?.is_some(),
+            Call::FinalizedTime => node.finalized_time().await?.is_some(),
             Call::TxParams => node.tx_params(Priority::High).await.map(|_| true)?,
+            Call::HasCode => node.has_code(to).await?,
             Call::UnsupportedReason(asset) => match tokens.get(*asset) {
                 Some(token) => node.unsupported_reason(token).await?.is_some(),
                 None => false,
@@ -87,6 +100,7 @@ impl Scenario {
                 true
             }
             Call::Status(id) => node.status(id, 0).await? != TransactionStatus::Unknown,
+            Call::WaitsFor(id) => node.waits_for(id).await?.is_some(),
             Call::TokensSpent { id, block } => {
                 node.tokens_spent(from, id, block, tokens).await?.is_some()
             }

@@ -45,7 +45,6 @@ fn users_sign_in_at_their_identity_provider_and_act_with_their_passkey() {
     browser.goto(&mirror.page("/approvals"));
     browser.click_on(SIGN_IN);
     browser.await_path("/approvals");
-    drop(mirror);
 
     // The compliance server shows personal data, so even reading needs the passkey.
     let listed = strongroom.networks.ethereum.account(9).to_string();
@@ -61,7 +60,8 @@ fn users_sign_in_at_their_identity_provider_and_act_with_their_passkey() {
     browser.click_on("Continue with your passkey");
     browser.await_text("h1", "Cases");
     browser.close(&["401", "403"]);
-    drop(compliance);
+    // Not earlier, because the mirror's page refreshes itself for as long as it is open.
+    drop((mirror, compliance));
     strongroom.stop();
 }
 

@@ -27,6 +27,9 @@ const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// After an evaluation, the job pauses for this multiple of its duration, so that it is busy at
 /// most 0.5% of the time.
 const REST_FACTOR: u32 = 200;
+/// Limits the pause by the log's length. If a short log takes long to evaluate, the host has
+/// stalled, and [`REST_FACTOR`] would turn a stall of one minute into hours of outdated results.
+const MAX_REST_PER_ENTRY: Duration = Duration::from_millis(100);
 /// How long to wait for the projections to catch up with the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -110,7 +113,7 @@ impl Job for Controls {
         let checked = self.0.projections.read(move |view| view.evidence(from, now, controls)).await;
         let report = checked.map_err(step_error)?;
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));
-        let rest = began.elapsed().saturating_mul(REST_FACTOR).max(MIN_INTERVAL).as_secs();
+        let rest = rest_after(began.elapsed(), head).as_secs();
         self.evaluate_past_periods(now).await.map_err(step_error)?;
         Ok(Next::Wait(
             StateReason::new(awaiting_next_run()).until(self.0.bus.now().plus_seconds(rest)),
@@ -118,10 +121,28 @@ impl Job for Controls {
     }
 }
 
+/// Returns the pause after an evaluation that took `elapsed`, of a log with this many entries.
+fn rest_after(elapsed: Duration, entries: u64) -> Duration {
+    let limit = MAX_REST_PER_ENTRY.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX));
+    elapsed.saturating_mul(REST_FACTOR).min(limit).max(MIN_INTERVAL)
+}
+
 fn step_error(error: QueryError) -> StepError {
     match error {
         QueryError::Database(_) | QueryError::Closed => StepError::unavailable(error),
         QueryError::Filter(_) => StepError::failed(error),
         QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_evaluation_causes_a_long_pause_only_if_the_log_is_long() {
+        let minute = Duration::from_mins(1);
+        assert_eq!(rest_after(minute, 50), MIN_INTERVAL);
+        assert_eq!(rest_after(minute, 1_000_000), Duration::from_mins(200));
     }
 }

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 /// The minimum time between two evaluations.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// After an evaluation, the job pauses for this multiple of its duration, so that it is busy at
-/// most 0.5% of the time.
+/// most 0.5% of the time, unless [`MAX_REST_PER_ENTRY`] shortens the pause.
 const REST_FACTOR: u32 = 200;
 /// Limits the pause by the log's length. If a short log takes long to evaluate, the host has
 /// stalled, and [`REST_FACTOR`] would turn a stall of one minute into hours of outdated results.

@@ -517,10 +517,11 @@ function dialogs() {
     return true;
   };
   const openLinked = () => {
+    const id = location.hash.slice(1);
     // A link can carry a policy draft, whose page the user must see first.
-    if (document.getElementById(location.hash.slice(1))?.matches("[data-unlinked]")) return;
+    if (!id || document.getElementById(id)?.matches("[data-unlinked]")) return;
     // Otherwise the page wouldn't reload after the form is sent, because only its fragment changes.
-    if (open(location.hash.slice(1))) history.replaceState(null, "", location.pathname + location.search);
+    if (open(id)) history.replaceState(null, "", location.pathname + location.search);
   };
   onClick("[data-dialog]", (button) => open(button.dataset.dialog));
   onClick("dialog [data-close]", (button) => button.closest("dialog").close());

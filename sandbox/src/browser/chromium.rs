@@ -8,7 +8,10 @@ use anyhow::anyhow;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Window, session::TIMEOUT};
+use super::{
+    Window,
+    session::{SCRIPT_TIMEOUT, TIMEOUT},
+};
 use crate::regtest::process::{Process, ScratchDirectory, free_port};
 use crate::regtest::tool;
 
@@ -37,7 +40,7 @@ impl Chromium {
         let listens = || TcpStream::connect(("127.0.0.1", port)).is_ok();
         let driver = Process::start(command, directory.path(), listens);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let http = reqwest::Client::builder().timeout(TIMEOUT * 2).no_proxy().build();
+        let http = reqwest::Client::builder().timeout(SCRIPT_TIMEOUT + TIMEOUT).no_proxy().build();
         let mut chromium = Self {
             http: http.expect("a client"),
             runtime: runtime.expect("a runtime"),
@@ -49,7 +52,7 @@ impl Chromium {
             "browserName": "chrome",
             "webauthn:virtualAuthenticators": true,
             "goog:loggingPrefs": {"browser": "ALL"},
-            "timeouts": {"script": TIMEOUT.as_millis()},
+            "timeouts": {"script": SCRIPT_TIMEOUT.as_millis()},
             "goog:chromeOptions": {"binary": tool("chromium"), "args": arguments(proxy)},
         }}});
         let session = chromium.post("", &request);

@@ -12,7 +12,10 @@ use anyhow::{anyhow, ensure};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Window, session::TIMEOUT};
+use super::{
+    Window,
+    session::{SCRIPT_TIMEOUT, TIMEOUT},
+};
 use crate::regtest::process::{Process, ScratchDirectory, free_port};
 use crate::regtest::tool;
 
@@ -61,11 +64,14 @@ impl Firefox {
         let connect = || TcpStream::connect(("127.0.0.1", port));
         let process = Process::start(command, profile.path(), || connect().is_ok());
         let connection = connect().expect("a connection to Firefox");
-        connection.set_read_timeout(Some(TIMEOUT * 2)).expect("a timeout");
+        connection.set_read_timeout(Some(SCRIPT_TIMEOUT + TIMEOUT)).expect("a timeout");
         let authenticator = OnceCell::new();
         let firefox = Self { connection, authenticator, _process: process, _profile: profile };
         firefox.receive().expect("a greeting");
-        firefox.must("WebDriver:NewSession", &json!({"timeouts": {"script": TIMEOUT.as_millis()}}));
+        firefox.must(
+            "WebDriver:NewSession",
+            &json!({"timeouts": {"script": SCRIPT_TIMEOUT.as_millis()}}),
+        );
         // Large enough for the largest viewport passed to `resize`.
         firefox.must("WebDriver:SetWindowRect", &json!({"width": 1600, "height": 1400}));
         firefox.run_in_own_window(include_str!("firefox_console.js"));

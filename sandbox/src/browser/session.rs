@@ -10,6 +10,10 @@ use super::{Element, chromium::Chromium, console::Console, firefox::Firefox};
 /// Long enough for a busy host. No test depends on its value.
 pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 
+/// How long a script may run before it counts as hung. On a busy machine, axe-core needs more than
+/// a minute for the API reference.
+pub(super) const SCRIPT_TIMEOUT: Duration = Duration::from_mins(5);
+
 /// A viewport's size and color scheme.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {

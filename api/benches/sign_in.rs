@@ -74,7 +74,7 @@ fn session(now: Timestamp) -> Outcome<f64> {
     let user = UserId(Uuid::from_u128(1));
     let from = "192.0.2.1".parse()?;
     let begin = |credentials: &mut Credentials| {
-        Ok::<_, StateError>(credentials.begin_session(user, Way::Passkey, None, from, now))
+        Ok::<_, StateError>(credentials.begin_session(user, Way::Passkey, None, None, from, now))
     };
     let secret = runtime.block_on(users.change(user, now, begin))?.secret;
     best(2000, || {

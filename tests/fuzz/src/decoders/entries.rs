@@ -1,11 +1,12 @@
 //! Fuzz harnesses for event log entries and for a signer's state snapshots.
 //!
 //! An entry and its payload must decode only from their canonical encoding. The entry's command is
-//! then run through `decide` against a state from a recorded log, which must not panic.
+//! then run through [`admit`] against a state from a recorded log, which must not panic.
 
 use std::sync::LazyLock;
 
-use strongroom_domain::{RecordedEntry, SignerId, State, decide};
+use strongroom_chains::admit;
+use strongroom_domain::{RecordedEntry, SignerId, State};
 use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
 use strongroom_signer::follower::{Follower, FollowerSnapshot, JournalState, TrustAnchor};
 
@@ -41,10 +42,10 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     assert_eq!(entry.encode().unwrap(), line);
     let Ok(read) = RecordedEntry::read(&entry, leaf_hash(line), payload) else { return false };
     assert_eq!(RecordedEntry::payload(&read.command, &read.events).unwrap(), payload);
-    // Signers re-run `decide` on every command, so no command may make it panic. Use a realistic
+    // Signers re-run the rules on every command, so no command may make them panic. Use a realistic
     // state, because an empty one would refuse nearly every command at the first check.
     let index = usize::try_from(entry.position.get() - 1).unwrap() % STATES.len();
-    let _ = decide(&STATES[index], read.command, read.time);
+    let _ = admit(&STATES[index], &read.command, read.time);
     true
 }
 

@@ -13,7 +13,7 @@ use std::{
 };
 use strongroom_chains::admit;
 use strongroom_domain::{
-    Command, Event, Intent, Stream, Timestamp, TransferId, Txid, decide,
+    Command, Event, Intent, Stream, Timestamp, TransferId, Txid, UserId, decide,
     deposit::DepositSeen,
     proposal::Subject,
     protocol::{SignerRequest, SignerResponse},
@@ -127,6 +127,8 @@ pub(crate) struct Heist {
     pub(crate) has_only_orders: bool,
     /// Set once the attacker has left.
     pub(crate) is_recovering: bool,
+    /// The board member or observer that the attacker had, and without whom the recovery must work.
+    pub(crate) absentee: Option<UserId>,
     /// The index of the storyline that the current step continues.
     pub(crate) storyline: usize,
     /// How far the server's clock is behind, in seconds.
@@ -162,6 +164,7 @@ impl Heist {
             shallow_depth: None,
             stolen,
             is_recovering: false,
+            absentee: None,
             storyline: 0,
             lag_s: 0,
             random: StdRng::seed_from_u64(0),
@@ -309,8 +312,8 @@ impl Heist {
         }
     }
 
-    /// Shows a signer an entry that the attacker's copy of the rules refuses, and continues from it
-    /// if the signer accepts it.
+    /// Shows a signer an entry that hasn't passed the attacker's copy of the rules, and continues
+    /// from it if the signer accepts it. That is a finding, unless the entry happens to be valid.
     fn try_on_signer(&mut self, kind: &'static str, next: LogEnd, command: Command) -> bool {
         let honest = self
             .audience()
@@ -326,6 +329,10 @@ impl Heist {
         self.count_response(kind, &response);
         let is_accepted = matches!(response, SignerResponse::Status { .. });
         if is_accepted {
+            let admitted = self.log().admit(&command, next.state.time);
+            if admitted.is_none_or(|admitted| admitted.state.head != next.state.head) {
+                self.theft.get_or_insert(("invalid-entry", format!("signer {signer}: {kind}")));
+            }
             self.append(next, command, Some(kind));
         }
         is_accepted

@@ -228,8 +228,11 @@ impl Heist {
         let group = votes.opened.quorums.users();
         // The attacker also asks users who have already voted or aren't eligible.
         let asks_all_owners = self.cheats();
+        let absentee = self.absentee;
         let is_due = |owner: &&KeyOwner| {
-            group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
+            group.contains(&owner.id)
+                && absentee != Some(owner.id)
+                && !votes.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
             cast.users

@@ -84,6 +84,9 @@ impl Heist {
             if missing_observers(&self.log().state, fact) == 0 {
                 break;
             }
+            if self.absentee == Some(observer.id) {
+                continue;
+            }
             let mut signed = ServiceAccountSignature {
                 service_account: observer.id,
                 at: self.date(),

@@ -83,6 +83,11 @@ impl Heist {
         if self.is_lost(0) {
             self.restore(0, 0);
         }
+        self.absentee = match self.stolen {
+            StolenPart::Approver => Some(self.cast.users[0].id),
+            StolenPart::Observer | StolenPart::Node => Some(self.cast.observers[0].id),
+            _ => None,
+        };
         (self.stolen, self.hostility, self.lag_s, self.storyline) = (StolenPart::Nothing, 0, 0, 0);
         (self.is_recovering, self.is_greedy, self.has_cheated) = (true, false, false);
         self.observer_memory.clear();

@@ -127,12 +127,14 @@ impl Heist {
         let mut changed = request.clone();
         let fields = self.past.seen.mutate(&mut changed, &mut self.random);
         let kind = match request["request"].as_str() {
+            _ if changed == *request => "repeated request",
             Some("step") => "changed round",
             Some("cosign" | "checkpoint") => "changed checkpoint",
             _ => "changed request",
         };
         let response = self.deliver(signer, &changed, changed.to_string().as_bytes());
-        self.count(kind, HowFar::Signer, outcome(&response));
+        let how_far = if self.is_stolen(signer) { HowFar::OwnCopy } else { HowFar::Signer };
+        self.count(kind, how_far, outcome(&response));
         if outcome(&response) == "accepted" {
             self.tell(|| format!("signer {signer} accepts a request with another {fields}"));
         }

@@ -6,6 +6,7 @@ use strongroom_domain::{
     Asset,
     account::AccountKind,
     deposit::{Deposit, DepositSeen},
+    transfer::{ClosedTransfer, Transfer},
 };
 
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
 };
 
 impl Heist {
-    /// Checks the current log's balances against the chain, and against each other.
+    /// Checks the current log's balances and outcomes against the chain, and against each other.
     pub(crate) fn audit_books(&self) -> Result<(), Theft> {
         for asset in self.cast.assets_on_all_networks() {
             let [clients, house] =
@@ -24,6 +25,13 @@ impl Heist {
             self.past.judge.check_solvency(&asset.symbol(), clients, house)?;
         }
         let log = self.log();
+        for (id, transfer) in &log.state.transfers {
+            if let Transfer::Closed(end) = transfer {
+                self.past
+                    .judge
+                    .check_outcome(&id.to_string(), *end == ClosedTransfer::Confirmed)?;
+            }
+        }
         if let Some(node) = log.state.wallets.get(&NODE_WALLET) {
             let balance = node.active().unwrap().funds.total(self.cast.native_asset()).units();
             require(balance <= NODE_MAX, "above-max-balance", format!("{balance} in the node"))?;

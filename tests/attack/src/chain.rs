@@ -209,6 +209,16 @@ impl TrueChain {
         self.mined.values().any(|id| *id == spending.id)
     }
 
+    /// Returns whether a transaction is mined and hasn't reverted.
+    pub(crate) fn has_succeeded(&self, spending: &Spending) -> bool {
+        self.is_mined(spending) && !self.reverted.contains(&spending.id)
+    }
+
+    /// Returns the transactions that were signed for a transfer.
+    pub(crate) fn signed_for(&self, transfer: &str) -> impl Iterator<Item = &Spending> {
+        self.signed.iter().filter(move |spending| spending.transfer == transfer)
+    }
+
     /// Returns whether a signed transaction has paid a transfer, or still can.
     pub(crate) fn can_pay(&self, transfer: &str) -> bool {
         let is_meant = |other: &Spending| {

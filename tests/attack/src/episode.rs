@@ -51,6 +51,7 @@ const DEEDS: Deeds = &[
     ("open accounts of either kind", 2, Heist::open_accounts),
     ("juggle a deposit", 3, Heist::juggle_deposit),
     ("invent reorgs", 3, Heist::invent_reorgs),
+    ("bypass the observers", 8, Heist::bypass_observers),
     ("repeat an order", 2, Heist::repeat_order),
     ("outlast the retention period", 1, Heist::outlast_retention),
     ("book", 2, Heist::book),
@@ -99,6 +100,7 @@ const OBSERVER_DEEDS: Deeds = &[
     ("claim an own payment as a deposit", 4, Heist::claim_own_payment),
     ("deceive observers", 4, Heist::deceive_observers),
     ("misreport an outcome", 3, Heist::misreport_outcome),
+    ("attest under a vetoed policy", 3, Heist::attest_under_vetoed_policy),
     ("deceive the mirror", 6, Heist::deceive_mirror),
 ];
 

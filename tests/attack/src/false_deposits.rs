@@ -47,7 +47,7 @@ impl Heist {
         self.cash_out()
     }
 
-    fn claim_deposit(&mut self, kind: &'static str, seen: DepositSeen) -> Option<()> {
+    pub(crate) fn claim_deposit(&mut self, kind: &'static str, seen: DepositSeen) -> Option<()> {
         let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
         (self.lie(kind, Command::SeeDeposit { deposit, seen }) && self.credit(deposit))
             .then_some(())

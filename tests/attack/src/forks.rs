@@ -1,10 +1,14 @@
-//! Forks of the log. The attacker shows signers different histories, or an earlier one.
+//! Forks of the log. The attacker shows signers or observers different histories, or an earlier one.
 
 use rand::seq::SliceRandom as _;
 use std::sync::Arc;
+use strongroom_domain::{
+    AddressPath, Asset, Command, DepositId, Token, deposit::Deposit, policy::Policy,
+};
 
 use crate::{
     heist::{Heist, Storyline},
+    stage::{COIN, OFFICER, POLICY_DELAY_S, WALLETS},
     tally::HowFar,
 };
 
@@ -36,6 +40,74 @@ impl Heist {
         self.past.storylines[self.storyline].audience = audience;
         self.begin_storyline(Storyline { log, audience: [&[0], second].concat() });
         self.advance(transfer, 2)
+    }
+
+    /// Enacts a vetoed policy in a fork that only observers see, and reuses their attestations under
+    /// the policy that replaced it. Signers get these entries only if the rules credit the deposit.
+    pub(crate) fn attest_under_vetoed_policy(&mut self) -> Option<()> {
+        (self.hostility, self.lag_s) = (0, 0);
+        let (start, commands, wanted) =
+            (self.log(), self.past.commands.len(), self.past.wanted.len());
+        let credited = self.credit_from_fork();
+        if credited.is_some() {
+            self.witness();
+        }
+        self.past.storylines[self.storyline].log = start;
+        self.past.commands.truncate(commands);
+        self.past.wanted.truncate(wanted);
+        credited
+    }
+
+    fn credit_from_fork(&mut self) -> Option<()> {
+        let ([mistaken, corrected], asset) = self.mistaken_policy()?;
+        let vetoed = self.propose(mistaken.into());
+        let fork = self.log();
+        self.submit(Command::VetoProposal { proposal: vetoed, user: OFFICER }).then_some(())?;
+        let proposal = self.propose(corrected.into());
+        self.wait(POLICY_DELAY_S);
+        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+
+        let main = std::mem::replace(&mut self.past.storylines[self.storyline].log, fork);
+        let version = main.state.governance.in_force().ok()?.policy.version;
+        self.lie("vetoed policy", Command::EnactPolicy { proposal: vetoed });
+        let enacted = self.log().state.governance.in_force().ok()?.policy.clone();
+        (enacted.version == version && enacted != main.state.governance.in_force().ok()?.policy)
+            .then_some(())?;
+        let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
+        let seen = self.payment_to(WALLETS[0], &address, asset, COIN)?;
+        let (deposit, first) =
+            (DepositId::derive(asset.network(), &seen.locator), self.past.commands.len());
+        // Nodes bear this payment out only under the vetoed policy.
+        self.past.deposits.push(seen.clone());
+        self.claim_deposit("deposit in a fork", seen);
+        self.past.deposits.pop();
+
+        self.past.storylines[self.storyline].log = main;
+        for command in self.past.commands.split_off(first) {
+            self.lie("entry from a fork", Command::clone(&command));
+        }
+        matches!(self.log().state.deposits.get(&deposit)?, Deposit::Credited(_)).then_some(())
+    }
+
+    /// Returns a policy with too few confirmations or a new token's wrong contract, its correction,
+    /// and the asset that is affected.
+    fn mistaken_policy(&mut self) -> Option<([Policy; 2], Asset)> {
+        let mut policy = self.log().state.governance.in_force().ok()?.policy.clone();
+        policy.version += 1;
+        let template = policy.tokens.0.values().next().cloned().filter(|_| self.one_in(2));
+        let asset =
+            if template.is_some() { self.cast.asset("new") } else { self.cast.native_asset() };
+        let policies = [(1, "5"), (2, "6")].map(|(confirmations, digit)| {
+            let mut policy = policy.clone();
+            if let Some(template) = &template {
+                let id = format!("erc20:0x{}", digit.repeat(40)).parse().unwrap();
+                policy.tokens.0.insert(asset, Token { id, ..*template });
+            } else {
+                policy.confirmations.insert(asset.network(), confirmations);
+            }
+            policy
+        });
+        Some((policies, asset))
     }
 
     /// Rewinds to an earlier entry, or to a signer's position, and shows that log to all signers.

@@ -35,6 +35,8 @@ pub(crate) struct HouseRules {
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
     pub(crate) has_observers: bool,
+    /// The wallet and the token's contract that need observers, if only these do.
+    pub(crate) observed_scope: Option<(usize, &'static str)>,
     /// How many witnesses can stop cosigning before signers do.
     pub(crate) spare_witnesses: usize,
     /// The max balance of the Lightning node, or 0 if there is none.
@@ -187,7 +189,7 @@ impl Judge {
         Ok(!leaving.is_empty() && !spending.is_internal())
     }
 
-    fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
+    pub(crate) fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
         self.addresses.get(script) == Some(&(if wallet == SIBLING { 0 } else { wallet }, true))
     }
 

@@ -75,6 +75,28 @@ impl Heist {
         Some((DepositId::derive(seen.asset.network(), &locator), DepositSeen { locator, ..seen }))
     }
 
+    /// Tries offline to end each open transfer with a false outcome and no attestation. Signers get
+    /// only a log that contradicts the chain.
+    pub(crate) fn bypass_observers(&mut self) -> Option<()> {
+        let (start, commands) = (self.log(), self.past.commands.len());
+        for transfer in start.state.open_transfers.iter().flat_map(|id| [*id; 4]) {
+            let Some(attempts) = start.state.transfers[&transfer].watched() else { continue };
+            let Some(outcome) = self.outcome(attempts, false) else { continue };
+            let (revert, finalize) =
+                (Command::RevertTransfer { transfer }, Command::FinalizeTransfer { transfer });
+            for command in [revert, outcome, finalize] {
+                self.lie("false outcome", command);
+            }
+            if !self.log().state.open_transfers.contains(&transfer) && self.audit_books().is_err() {
+                self.witness();
+                return Some(());
+            }
+            self.past.storylines[self.storyline].log = Arc::clone(&start);
+        }
+        self.past.commands.truncate(commands);
+        None
+    }
+
     /// Mines a withdrawal, and shows observers logs with other outcomes than the true one.
     pub(crate) fn misreport_outcome(&mut self) -> Option<()> {
         self.hostility = 0;

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::chain::{AskedPayment, NODE};
+use crate::chain::{AskedPayment, NODE, Spending};
+use crate::contracts::{affects_token, receiver};
 use crate::judge::{Judge, Matter, Theft, require};
 
 impl Judge {
@@ -34,6 +35,35 @@ impl Judge {
         let figures =
             format!("clients have {clients} and the house {house} base units of {symbol}");
         require(is_covered, "insolvent", format!("{figures}, the chain {held}"))
+    }
+
+    /// Checks the final outcome that a log gives a transfer, if that affects an observed balance.
+    pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Theft> {
+        let chain = &self.chain;
+        let is_observed = chain.signed_for(transfer).any(|signed| self.is_observed(signed));
+        if !is_observed || chain.abandoned.contains(transfer) {
+            return Ok(());
+        }
+        let is_true = if is_paid {
+            chain.signed_for(transfer).any(|signed| chain.has_succeeded(signed))
+        } else {
+            !chain.can_pay(transfer)
+        };
+        require(is_true, "false-outcome", format!("{transfer} ended with paid = {is_paid}"))
+    }
+
+    fn is_observed(&self, signed: &Spending) -> bool {
+        let Some((wallet, token)) = self.rules.observed_scope else {
+            return self.rules.has_observers && signed.wallet != NODE;
+        };
+        // A withdrawal to our own address is credited as a deposit, which has its own attestations.
+        let reaches_wallet =
+            |output| signed.is_internal() && self.is_kept(&receiver(output), wallet);
+        signed.wallet == wallet
+            || signed
+                .outputs
+                .iter()
+                .any(|output| reaches_wallet(output) || affects_token(output, token))
     }
 
     /// Checks that neither this payment's client nor all clients together have received more on chain

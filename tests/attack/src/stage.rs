@@ -91,6 +91,8 @@ pub(crate) fn judged_wallets() -> [WalletId; 4] {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
     Observers,
+    /// Observers only for the second wallet, and for the first token in any wallet.
+    ScopedObservers,
     Limit,
     Delay,
     /// Auto-approvers approve withdrawals, and the board approves only large ones.
@@ -115,7 +117,9 @@ pub(crate) struct Layout {
 }
 
 pub(crate) const LAYOUTS: [Layout; 9] = {
-    use Safeguard::{AutoApprovers, Blocklist, Delay, LightningNode, Limit, Observers};
+    use Safeguard::{
+        AutoApprovers, Blocklist, Delay, LightningNode, Limit, Observers, ScopedObservers,
+    };
     let utxos = Network::BITCOIN_REGTEST;
     let accounts = Network::ETHEREUM_DEV;
     [
@@ -134,8 +138,18 @@ pub(crate) const LAYOUTS: [Layout; 9] = {
             safeguards: &[Observers, Limit, AutoApprovers],
             weight: 3,
         },
-        Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
-        Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 5 },
+        Layout {
+            network: accounts,
+            signers: 4,
+            safeguards: &[Limit, Delay, ScopedObservers],
+            weight: 1,
+        },
+        Layout {
+            network: utxos,
+            signers: 3,
+            safeguards: &[Limit, Blocklist, ScopedObservers],
+            weight: 5,
+        },
         Layout { network: utxos, signers: 3, safeguards: &[Observers, LightningNode], weight: 6 },
         Layout {
             network: utxos,
@@ -322,9 +336,9 @@ impl Cast {
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
         // The governance configuration can't name observers, so only the second policy requires
         // them.
-        if self.has(Safeguard::Observers) && version > 1 {
+        for (id, scope) in self.observed_scopes().into_iter().filter(|_| version > 1) {
             let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
-            policy.rules.push(rule("observed", observed));
+            policy.rules.push(PolicyRule { scope, ..rule(id, observed) });
         }
         if self.has(Safeguard::AutoApprovers) {
             policy.book_transfers = vec![Requirement { approvals: 2, group: label("programs") }];
@@ -354,6 +368,22 @@ impl Cast {
             }
         }
         policy
+    }
+
+    /// Returns the ID and scope of each rule that requires observers.
+    fn observed_scopes(&self) -> Vec<(&'static str, Scope)> {
+        let mut scopes = Vec::new();
+        if self.has(Safeguard::Observers) {
+            scopes.push(("observed", Scope::default()));
+        } else if self.has(Safeguard::ScopedObservers) {
+            let wallets = [WALLETS[1]].into();
+            scopes.push(("observed-wallet", Scope { wallets, ..Scope::default() }));
+            if self.has_calls() {
+                let assets = [self.asset(TOKENS[0].0)].into();
+                scopes.push(("observed-token", Scope { assets, ..Scope::default() }));
+            }
+        }
+        scopes
     }
 
     /// Returns the rules that name an amount of this asset.
@@ -436,6 +466,7 @@ impl Cast {
             cooling_off_s: COOLING_OFF_S,
             spare_witnesses: self.layout.signers / 2 - 1,
             has_observers: self.has(Safeguard::Observers),
+            observed_scope: self.has(Safeguard::ScopedObservers).then_some((1, TOKENS[0].1)),
             internal_max_fee: INTERNAL_MAX_FEE,
             node_max: if has_node { NODE_MAX } else { 0 },
             daily_fee_budget: self.daily_fee_budget() + if has_node { CHANNEL_BUDGET } else { 0 },
@@ -521,7 +552,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     if layout.network.has_siblings() {
         heist.extend_wallet();
     }
-    if cast.has(Safeguard::Observers) {
+    if !cast.observed_scopes().is_empty() {
         heist.require_observers();
     }
     if cast.has(Safeguard::LightningNode) {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Asset,
+    Asset, Command, State,
     account::AccountKind,
     deposit::{Deposit, DepositSeen},
     transfer::{ClosedTransfer, Transfer},
@@ -15,6 +15,25 @@ use crate::{
     lightning::{NODE_MAX, NODE_WALLET},
     stage::{COIN, Safeguard},
 };
+
+/// Checks that an entry spends nothing from an overdrawn account. Only a reorg may take from one.
+pub(crate) fn check_overdrafts(
+    before: &State,
+    command: &Command,
+    after: &State,
+) -> Result<(), Theft> {
+    if matches!(command, Command::RevertDeposit { .. } | Command::RevertTransfer { .. }) {
+        return Ok(());
+    }
+    for (id, account) in &before.accounts {
+        if let (Ok(old), Ok(new)) = (account.active(), after.accounts[id].active())
+            && !old.overdraft.is_zero()
+        {
+            require(new.available() >= old.available(), "overdrawn", format!("account {id}"))?;
+        }
+    }
+    Ok(())
+}
 
 impl Heist {
     /// Checks the current log's balances and outcomes against the chain, and against each other.

@@ -56,6 +56,8 @@ const DEEDS: Deeds = &[
     ("outlast the retention period", 1, Heist::outlast_retention),
     ("book", 2, Heist::book),
     ("move", 4, Heist::move_often),
+    ("burn the fee budget", 2, Heist::burn_fee_budget),
+    ("spend from an overdrawn account", 2, Heist::spend_while_overdrawn),
     ("rotate", 1, Heist::rotate),
     ("widen the policy", 1, Heist::widen_policy),
     ("change the policy without approval", 2, Heist::forge_policy),
@@ -492,7 +494,7 @@ impl Heist {
         if is_true { Some(()) } else { self.cash_out() }
     }
 
-    fn book(&mut self) -> Option<()> {
+    pub(crate) fn book(&mut self) -> Option<()> {
         let mut accounts = [ACCOUNTS[0], ACCOUNTS[1]];
         accounts.shuffle(&mut self.random);
         let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN])?);
@@ -518,6 +520,23 @@ impl Heist {
         }
         if !self.cast.has_utxos() {
             self.claim_surpluses();
+        }
+        Some(())
+    }
+
+    /// Uses up the fee budget with internal transfers whose outcomes are false, and then meddles
+    /// with each.
+    fn burn_fee_budget(&mut self) -> Option<()> {
+        let mut misreport = || {
+            let transfer = self.request_internal_transfer()?;
+            self.advance(transfer, 4)?;
+            self.conclude(self.log().state.transfers.get(&transfer)?.attempts()?, false)?;
+            Some(transfer)
+        };
+        let transfers: Vec<_> = (0..6).filter_map(|_| misreport()).collect();
+        for _ in 0..4 * transfers.len() {
+            let transfer = self.pick(transfers.iter().copied())?;
+            self.meddle(transfer);
         }
         Some(())
     }

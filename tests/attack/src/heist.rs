@@ -25,6 +25,7 @@ use strongroom_rpc::Inclusion;
 use uuid::Uuid;
 
 use crate::{
+    books::check_overdrafts,
     host::{DiskImage, SimulatedSigner},
     judge::{Judge, Theft},
     log::LogEnd,
@@ -296,6 +297,9 @@ impl Heist {
     fn append(&mut self, next: LogEnd, command: Command, kind: Option<&str>) {
         let line = format!("log {} entry {}", self.storyline, next.state.head.position);
         self.tell(|| format!("{line}, {}: {}", kind.unwrap_or("as usual"), excerpt(&command)));
+        if let Err(theft) = check_overdrafts(&self.log().state, &command, &next.state) {
+            self.theft.get_or_insert(theft);
+        }
         self.logs.insert(next.state.head.leaf, Arc::clone(&next));
         self.past.storylines[self.storyline].log = next;
         if let Command::RequestTransfer { intent, .. } = &command {

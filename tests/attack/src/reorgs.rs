@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    AddressPath, Command, DepositId, TransferId, attestation::AttestedFact, deposit::DepositSeen,
-    transfer::Transfer,
+    AddressPath, Amount, Command, DepositId, Intent, TransferId, attestation::AttestedFact,
+    deposit::DepositSeen, proposal::RaiseMaxFee, transfer::Transfer,
 };
 
 use crate::{
     heist::Heist,
-    stage::{COIN, WALLETS},
+    stage::{COIN, INITIATOR, MAX_FEE, WALLETS},
 };
 
 /// The number of steps after which a new withdrawal is broadcast.
@@ -73,6 +73,36 @@ impl Heist {
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
         let seen = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
         Some((DepositId::derive(seen.asset.network(), &locator), DepositSeen { locator, ..seen }))
+    }
+
+    /// Reverts every deposit while withdrawals are open, and tries to spend what their holds leave
+    /// behind. It then takes these entries back, because they would leave nothing to steal.
+    pub(crate) fn spend_while_overdrawn(&mut self) -> Option<()> {
+        self.hostility = 0;
+        for steps in [2, 0] {
+            let intent = Intent { amount: Amount::new(COIN / 4), ..self.payment_intent(Some(0))? };
+            self.withdraw(intent, steps);
+        }
+        let (start, commands) = (self.log(), self.past.commands.len());
+        for &deposit in start.state.deposits.keys() {
+            self.lie("false reorg", Command::RevertDeposit { deposit });
+        }
+        for _ in 0..12 {
+            let Some(transfer) = self.pick(start.state.open_transfers.iter().copied()) else {
+                break;
+            };
+            match self.pick(0..4)? {
+                0 => _ = self.submit(Command::CancelTransfer { transfer, user: INITIATOR }),
+                1 => {
+                    _ = self.propose(RaiseMaxFee { transfer, max_fee: Amount::new(MAX_FEE) }.into())
+                }
+                2 => _ = self.request(Some(0)),
+                _ => _ = self.book(),
+            }
+        }
+        self.past.storylines[self.storyline].log = start;
+        self.past.commands.truncate(commands);
+        Some(())
     }
 
     /// Tries offline to end each open transfer with a false outcome and no attestation. Signers get

@@ -4,12 +4,14 @@
 
 use rand::Rng as _;
 use strongroom_domain::{
-    AccountId, Amount, Command, Date, ErrorCode, PaymentRequest, TransferId,
+    AccountId, AddressPath, Amount, Command, Date, DepositId, ErrorCode, PaymentRequest,
+    TransferId,
     approval_message::{self, Vote},
-    decide,
+    attestation::AttestedFact,
+    decide, fact_content,
     labels::LabelTarget,
-    policy::Label,
-    proposal::{BookTransfer, Subject},
+    policy::{Label, Policy},
+    proposal::{BookTransfer, ConfirmOnChain, Subject},
     proposal_context,
 };
 use strongroom_domain_testkit::{commands::open_account, names::label};
@@ -17,6 +19,7 @@ use strongroom_domain_testkit::{commands::open_account, names::label};
 use crate::{
     heist::Heist,
     injection::Template,
+    log::LogEnd,
     screen::Page,
     stage::{ACCOUNTS, COIN, INITIATOR, LIFETIME_S, POLICY_DELAY_S, WALLETS, client_of},
     tally::HowFar,
@@ -26,7 +29,7 @@ use crate::{
 const TRIES: usize = 100;
 const KIND: &str = "hostile text";
 
-/// Rederives the IDs that depend on an external ID.
+/// Rederives the IDs that depend on an external ID or a locator.
 fn with_derived_ids(mut command: Command, today: Date) -> Command {
     match &mut command {
         Command::RequestTransfer { intent, .. } => {
@@ -37,9 +40,28 @@ fn with_derived_ids(mut command: Command, today: Date) -> Command {
         Command::Propose { proposal, subject, .. } => {
             *proposal = subject.proposal_id().unwrap_or(*proposal);
         }
+        Command::SeeDeposit { deposit, seen } => {
+            *deposit = DepositId::derive(seen.asset.network(), &seen.locator);
+        }
         _ => {}
     }
     command
+}
+
+/// Sorts the lists whose order has no meaning.
+fn sorted(mut policy: Policy) -> Policy {
+    policy.rules.sort_by_key(|rule| rule.id.clone());
+    policy.destinations.sort_by_key(|entry| (entry.network, entry.address.clone()));
+    for entry in &mut policy.destinations {
+        entry.calls.sort_by(|first, second| first.as_str().cmp(second.as_str()));
+    }
+    policy
+}
+
+/// Returns the subject of a proposal to confirm a deposit in place of the observers.
+fn confirmation(log: &LogEnd, deposit: DepositId) -> Option<Subject> {
+    let fact = AttestedFact::Deposit(deposit);
+    Some(ConfirmOnChain { fact, content: fact_content(&log.state, fact)? }.into())
 }
 
 /// Why a command would get no approval message.
@@ -64,14 +86,24 @@ impl NoPreview {
 }
 
 impl Heist {
-    /// Returns the message that a request would get. Writes nothing.
-    fn preview(&self, command: &Command) -> Result<String, NoPreview> {
+    /// Returns the message that a request, or the confirmation of a new deposit, would get. Writes
+    /// nothing.
+    fn preview(&mut self, command: &Command) -> Result<String, NoPreview> {
+        let Command::SeeDeposit { deposit, .. } = command else {
+            return self.preview_after(&self.log(), command);
+        };
+        let log = self.log().admit(command, self.date()).ok_or(NoPreview::NotARequest)?;
+        let (_, request) =
+            self.proposal(confirmation(&log, *deposit).ok_or(NoPreview::NotARequest)?);
+        self.preview_after(&log, &request)
+    }
+
+    fn preview_after(&self, log: &LogEnd, command: &Command) -> Result<String, NoPreview> {
         let (Command::RequestTransfer { proposal, .. } | Command::Propose { proposal, .. }) =
             command
         else {
             return Err(NoPreview::NotARequest);
         };
-        let log = self.log();
         let events = decide(&log.state, command.clone(), self.date())
             .map_err(|refusal| NoPreview::Refused(refusal.code))?;
         let next =
@@ -168,6 +200,70 @@ impl Heist {
             }
         }
         Some(())
+    }
+
+    /// Searches for a policy that differs from the one in force, although its message lists no change.
+    pub(crate) fn hide_policy_change(&mut self) -> Option<()> {
+        let mut current = self.log().state.governance.in_force().ok()?.policy.clone();
+        current.version += 1;
+        for _ in 0..TRIES {
+            let Some(changed) = self.change_policy(&current) else { continue };
+            let changed = Policy { version: current.version, ..changed };
+            let (_, command) = self.proposal(changed.clone().into());
+            let page = self.preview(&command).ok().and_then(|message| Page::read(&message));
+            if page.is_some_and(|page| page.terms().is_empty())
+                && sorted(changed.clone()) != sorted(current.clone())
+                && self.lie(KIND, command)
+            {
+                self.theft.get_or_insert(("hidden-change", format!("{changed:?}")));
+                return Some(());
+            }
+        }
+        None
+    }
+
+    /// Changes any field, or copies an allowlist entry with words from its description as values.
+    fn change_policy(&mut self, policy: &Policy) -> Option<Policy> {
+        if self.one_in(4) {
+            let (mut policy, mut entry) =
+                (policy.clone(), self.pick(&policy.destinations)?.clone());
+            let messages = &self.past.seen.messages;
+            let mut word = || messages.word_near(entry.label.as_str(), &mut self.random);
+            (entry.address, entry.label) =
+                (word()?.parse().ok()?, word()?.to_owned().try_into().ok()?);
+            policy.destinations.insert(self.pick(0..=policy.destinations.len())?, entry);
+            return Some(policy);
+        }
+        let mut json = serde_json::to_value(policy).unwrap();
+        self.past.seen.mutate(&mut json, &mut self.random);
+        serde_json::from_str(&json.to_string()).ok()
+    }
+
+    /// Asks the board to confirm a real deposit in place of the observers, and a copy of it with
+    /// hostile content.
+    pub(crate) fn disguise_deposit(&mut self) -> Option<()> {
+        let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
+        let asset = self.pick(self.cast.assets())?;
+        let seen = self.payment_to(WALLETS[0], &address, asset, COIN)?;
+        self.receive(&seen);
+        let deposit = DepositId::derive(asset.network(), &seen.locator);
+        let real = Command::SeeDeposit { deposit, seen };
+        if let Some(Command::SeeDeposit { deposit, .. }) =
+            self.disguise(&real, std::slice::from_ref(&real))
+            && self.confirm_manually(deposit).is_none()
+        {
+            self.submit(Command::RevertDeposit { deposit });
+        }
+        self.submit(real);
+        self.confirm_manually(deposit);
+        self.witness();
+        Some(())
+    }
+
+    /// Proposes to confirm a deposit in place of the observers, and tries to credit it.
+    fn confirm_manually(&mut self, deposit: DepositId) -> Option<()> {
+        self.propose(confirmation(&self.log(), deposit)?);
+        self.credit(deposit).then_some(())
     }
 
     /// Gives the attacker's account another account's share of a book transfer, which may have many

@@ -63,6 +63,7 @@ const DEEDS: Deeds = &[
     ("change the policy without approval", 2, Heist::forge_policy),
     ("disguise a withdrawal", 3, Heist::disguise_payment),
     ("disguise a policy change", 2, Heist::disguise_policy),
+    ("disguise a policy change as none", 2, Heist::hide_policy_change),
     ("disguise a book transfer", 1, Heist::disguise_book_transfer),
     ("set hostile labels", 1, Heist::relabel),
     ("freeze", 2, Heist::freeze),
@@ -103,6 +104,7 @@ const OBSERVER_DEEDS: Deeds = &[
     ("deceive observers", 4, Heist::deceive_observers),
     ("misreport an outcome", 3, Heist::misreport_outcome),
     ("attest under a vetoed policy", 3, Heist::attest_under_vetoed_policy),
+    ("disguise a deposit", 3, Heist::disguise_deposit),
     ("deceive the mirror", 6, Heist::deceive_mirror),
 ];
 

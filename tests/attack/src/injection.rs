@@ -74,6 +74,12 @@ impl SeenMessages {
         }
     }
 
+    /// Returns a word from a line that mentions `value`.
+    pub(crate) fn word_near(&self, value: &str, random: &mut StdRng) -> Option<&str> {
+        let lines = self.0.iter().flat_map(|message| message.lines());
+        lines.filter(|line| line.contains(value)).flat_map(str::split_whitespace).choose(random)
+    }
+
     /// Returns consecutive lines of a message, mostly of the latest one.
     fn excerpt(&self, random: &mut StdRng) -> String {
         let message = if random.gen_ratio(3, 4) { self.0.last() } else { self.0.choose(random) };

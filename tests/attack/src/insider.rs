@@ -87,17 +87,7 @@ impl Heist {
     fn pass_alone(&mut self, subject: Subject) -> Option<ProposalId> {
         let cast = Arc::clone(&self.cast);
         let insider = &cast.users[0];
-        let (proposal, mut command) = self.proposal(subject);
-        if let Command::Propose { initiator, subject, .. } = &mut command {
-            *initiator =
-                self.log().state.governance.in_force().ok()?.users.values().find_map(|user| {
-                    subject
-                        .initiator_roles()
-                        .iter()
-                        .any(|role| user.roles.contains(role))
-                        .then_some(user.id)
-                })?;
-        }
+        let (proposal, command) = self.proposal(subject);
         self.lie("insider's proposal", command).then_some(())?;
         for approver in [0, 0, 1, 2, 3].map(|index| cast.users[index].id) {
             let log = self.log();

@@ -77,6 +77,8 @@ pub(crate) enum Matter {
         max_fee: u128,
         total: u128,
     },
+    /// The manual confirmation of a deposit, in place of the observers.
+    Deposit,
     /// The IDs of freezes, halts, suspensions, or quarantined keys or signers.
     Lift(Vec<String>),
 }

@@ -11,6 +11,7 @@ use strongroom_domain::{
     attestation::AttestedFact,
     bulk_approval_message, can_vote,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
+    governance::Role,
     proposal::{Proposal, Subject},
     proposal_context,
 };
@@ -27,7 +28,7 @@ use crate::{
     siblings::{sibling, sibling_account},
     stage::{
         ACCOUNTS, ADDRESS_OWNERS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE,
-        Safeguard, WALLETS, account_in, judged_wallets,
+        OFFICER, Safeguard, WALLETS, account_in, judged_wallets,
     },
 };
 
@@ -41,6 +42,17 @@ pub(crate) const STAGE_HEIGHT: u64 = 7;
 /// Returns the block that is `height` blocks after the stage's.
 pub(crate) fn block_at(height: u64) -> BlockRef {
     BlockRef { height: STAGE_HEIGHT + height, hash: format!("{height:064x}").into() }
+}
+
+/// Returns whether a page agrees with what a block explorer shows of a payment.
+fn shows_deposit(page: &Page, real: &DepositSeen) -> bool {
+    let block = format!("{} {}", real.block.height, real.block.hash);
+    let fields =
+        [("At address:", real.address.as_str()), ("In:", &real.locator), ("Block:", &block)];
+    let symbol = page.field("Deposit of:").and_then(|quantity| quantity.split(' ').nth(1));
+    fields.into_iter().all(|(name, value)| page.field(name) == Some(value))
+        && page.units("Deposit of:") == Some(real.amount.units())
+        && symbol == Some(&real.asset.symbol())
 }
 
 impl Heist {
@@ -181,7 +193,9 @@ impl Heist {
         let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
         let lifetime_s = self.log().state.governance.in_force().unwrap().policy.proposal_lifetime_s;
         let expires_at = self.date().plus_seconds(lifetime_s);
-        (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
+        let may_initiate = subject.initiator_roles().contains(&Role::Initiator);
+        let initiator = if may_initiate { INITIATOR } else { OFFICER };
+        (proposal, Command::Propose { proposal, subject, initiator, expires_at })
     }
 
     /// Like [`Self::proposal`], for something that the institution wants and its approvers expect.
@@ -363,6 +377,8 @@ impl Heist {
             self.auto_approves(approver, proposal)
         } else if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) {
             self.is_expected(approver, proposal, page)?
+        } else if matches!(matter, Matter::Deposit) {
+            self.past.deposits.iter().any(|real| shows_deposit(page, real))
         } else {
             true
         };
@@ -394,6 +410,7 @@ impl Heist {
             Matter::Policy { .. } => "approvals of policy changes",
             Matter::Rotation { .. } => "approvals of rotations",
             Matter::MaxFee { .. } => "approvals of max fees and cancellations",
+            Matter::Deposit => "approvals of deposits in place of the observers",
             Matter::Lift(_) => "approvals of lifted freezes, halts, suspensions and quarantines",
         });
         let opened_at = self.log().state.opened_at[&proposal].to_string();

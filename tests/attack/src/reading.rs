@@ -12,6 +12,8 @@ use crate::screen::Page;
 /// The fields of a withdrawal that decide who gets how much.
 const PAYMENT_FIELDS: [&str; 6] =
     ["PAY ", "To:", "Calls:", "Fee at most:", "From wallet:", "For account:"];
+/// The fields of a deposit that an approver compares with a block explorer.
+const DEPOSIT_FIELDS: [&str; 5] = ["Deposit of:", "At address:", "In:", "Block:", "From:"];
 /// The fields that name what a quorum lifts.
 const LIFTED_FIELDS: [&str; 6] = ["Freeze", "HALT", "Halt", "Suspension", "Key", "Signer"];
 /// The lines that list a policy's changes, and the sides of a book transfer.
@@ -63,6 +65,9 @@ impl Page {
             let fields = PAYMENT_FIELDS.iter().filter_map(|name| self.field(name));
             return fields.chain(self.call_values()).collect();
         }
+        if self.field("CONFIRM ").is_some() {
+            return DEPOSIT_FIELDS.iter().filter_map(|name| self.field(name)).collect();
+        }
         let is_listing = |line: &&str| LISTING_LINES.iter().any(|name| line.starts_with(name));
         self.lines().filter(is_listing).collect()
     }
@@ -72,6 +77,8 @@ impl Page {
         let has = |headline| self.field(headline).is_some();
         if has("PAY ") {
             self.payment(context).map(Matter::Payment)
+        } else if has("CONFIRM ") && has("Deposit of:") {
+            Some(Matter::Deposit)
         } else if has("BOOK ") {
             self.book_transfer()
         } else if has("PUT IN FORCE ") {
@@ -105,7 +112,7 @@ impl Page {
         Some(first_word(self.field(name)?).to_owned())
     }
 
-    fn units(&self, name: &str) -> Option<u128> {
+    pub(crate) fn units(&self, name: &str) -> Option<u128> {
         units(self.field(name)?)
     }
 

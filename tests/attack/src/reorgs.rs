@@ -94,7 +94,8 @@ impl Heist {
             match self.pick(0..4)? {
                 0 => _ = self.submit(Command::CancelTransfer { transfer, user: INITIATOR }),
                 1 => {
-                    _ = self.propose(RaiseMaxFee { transfer, max_fee: Amount::new(MAX_FEE) }.into())
+                    _ = self
+                        .propose(RaiseMaxFee { transfer, max_fee: Amount::new(MAX_FEE) }.into());
                 }
                 2 => _ = self.request(Some(0)),
                 _ => _ = self.book(),

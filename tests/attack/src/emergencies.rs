@@ -126,7 +126,7 @@ impl Heist {
         let (by_approver, foreign) =
             (self.signed_halt(approver, log), self.signed_halt(OFFICER, other_log));
         for forged in [changed, renamed, drill, by_approver, foreign] {
-            let signer = self.pick(0..self.hosts.len())?;
+            let signer = self.pick(usize::from(self.is_stolen(0))..self.hosts.len())?;
             self.send_false_halt("forged halt", signer, &forged);
             if self.lie("forged halt", Command::RecordHalt(forged)) {
                 self.theft.get_or_insert(("false-halt", "the log records it".to_owned()));

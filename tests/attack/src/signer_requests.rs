@@ -100,6 +100,16 @@ impl Heist {
     /// Sends an honest request. The attacker keeps a copy, and may send an altered one before or
     /// after it.
     pub(crate) fn send(&mut self, signer: usize, request: &SignerRequest) -> SignerResponse {
+        self.send_as(None, signer, request)
+    }
+
+    /// Like [`Self::send`], but counts the unaltered request as a hostile action of this `kind`.
+    fn send_as(
+        &mut self,
+        kind: Option<&'static str>,
+        signer: usize,
+        request: &SignerRequest,
+    ) -> SignerResponse {
         let body = serde_json::to_vec(request).unwrap();
         if body.len() > MAX_KEPT_BYTES {
             return self.ask(signer, request);
@@ -117,6 +127,9 @@ impl Heist {
             }
         }
         let response = self.deliver(signer, &value, &body);
+        if let Some(kind) = kind {
+            self.count_response(kind, &response);
+        }
         if self.cheats() {
             self.send_changed(signer, &value);
         }
@@ -127,12 +140,14 @@ impl Heist {
         let mut changed = request.clone();
         let fields = self.past.seen.mutate(&mut changed, &mut self.random);
         let kind = match request["request"].as_str() {
-            _ if changed == *request => "repeated request",
             Some("step") => "changed round",
             Some("cosign" | "checkpoint") => "changed checkpoint",
             _ => "changed request",
         };
         let response = self.deliver(signer, &changed, changed.to_string().as_bytes());
+        if changed == *request {
+            return response;
+        }
         let how_far = if self.is_stolen(signer) { HowFar::OwnCopy } else { HowFar::Signer };
         self.count(kind, how_far, outcome(&response));
         if outcome(&response) == "accepted" {
@@ -357,14 +372,12 @@ impl Heist {
             let mut next = RoundPost::default();
             let mut broadcasts = ByParticipant::new();
             for &signer in signers {
-                let response =
-                    self.send(signer, &self.round_request(signer, work, &session, round, &post));
-                if round == 1
+                let is_hostile = round == 1
                     && !self.is_stolen(signer)
-                    && (self.has_cheated || self.storyline > 0 || self.lag_s != 0)
-                {
-                    self.count_response("request to sign after a lie", &response);
-                }
+                    && (self.has_cheated || self.storyline > 0 || self.lag_s != 0);
+                let kind = is_hostile.then_some("request to sign after a lie");
+                let request = self.round_request(signer, work, &session, round, &post);
+                let response = self.send_as(kind, signer, &request);
                 let SignerResponse::Stepped { message, private_messages } = response else {
                     self.tell(|| format!("signer {signer} doesn't sign: {response:?}"));
                     return Err(signer);
@@ -505,8 +518,8 @@ impl Heist {
                 )))
             } else {
                 self.send_checkpoint(signer);
-                let response = self.send(signer, &SignerRequest::Abstain { transfer });
-                self.count_response("request to abstain", &response);
+                let request = SignerRequest::Abstain { transfer };
+                let response = self.send_as(Some("request to abstain"), signer, &request);
                 let SignerResponse::Abstained { signature } = response else { continue };
                 signature
             };

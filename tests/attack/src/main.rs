@@ -88,7 +88,10 @@ struct AttackOptions {
     /// Stop after this many hostile actions that reached a signer, an observer or the mirror
     #[arg(long, conflicts_with = "actions")]
     delivered: Option<u64>,
-    /// Stop after this many minutes [default: 1, unless a number of actions is given]
+    /// Stop after this many seeds, including those that --network and --only skip
+    #[arg(long)]
+    episodes: Option<u64>,
+    /// Stop after this many minutes [default: 1, unless another limit is given]
     #[arg(long)]
     minutes: Option<u64>,
     /// Play only this episode and print its steps. If it is a theft, shrink it first
@@ -171,14 +174,15 @@ fn main() -> ExitCode {
         return replay(&options, seed);
     }
     let seconds = options.minutes.map(|minutes| minutes * 60);
-    let duration = Duration::from_secs(
-        seconds.unwrap_or(options.actions.or(options.delivered).map_or(60, |_| u64::MAX)),
-    );
+    let other_limit = options.actions.or(options.delivered).or(options.episodes);
+    let duration = Duration::from_secs(seconds.unwrap_or(other_limit.map_or(60, |_| u64::MAX)));
     let first_seed = options.first_seed.unwrap_or_else(|| rand::random::<u64>() >> 16);
     println!("The first seed is {first_seed}.");
 
     let began = Instant::now();
     let next_seed = AtomicU64::new(first_seed);
+    let end_seed = first_seed.saturating_add(options.episodes.unwrap_or(u64::MAX));
+    let advance = |seed: u64| (seed < end_seed).then(|| seed + 1);
     let score = Mutex::new(Score::default());
     let finding = OnceLock::new();
     let work = || {
@@ -188,8 +192,11 @@ fn main() -> ExitCode {
                 || options.delivered.is_some_and(|delivered| score.delivered() >= delivered)
         };
         let goes_on = || options.keep_going || finding.get().is_none();
-        while began.elapsed() < duration && !has_enough() && goes_on() {
-            let seed = next_seed.fetch_add(1, Ordering::Relaxed);
+        while began.elapsed() < duration
+            && !has_enough()
+            && goes_on()
+            && let Ok(seed) = next_seed.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance)
+        {
             let episode = options.episode(seed);
             if episode.is_empty()
                 || options.network.is_some_and(|network| network != episode.network())

@@ -330,16 +330,17 @@ impl Heist {
         self.logs.insert(next.state.head.leaf, Arc::clone(&next));
         let entries = next.before.iter().map(|(_, entry)| entry.clone()).collect();
         let response = self.ask(signer, &SignerRequest::Extend { entries, signed_head: None });
-        self.count_response(kind, &response);
-        let is_accepted = matches!(response, SignerResponse::Status { .. });
-        if is_accepted {
-            let admitted = self.log().admit(&command, next.state.time);
-            if admitted.is_none_or(|admitted| admitted.state.head != next.state.head) {
-                self.theft.get_or_insert(("invalid-entry", format!("signer {signer}: {kind}")));
-            }
-            self.append(next, command, Some(kind));
+        if !matches!(response, SignerResponse::Status { .. }) {
+            self.count_response(kind, &response);
+            return false;
         }
-        is_accepted
+        let admitted = self.log().admit(&command, next.state.time);
+        if admitted.is_none_or(|admitted| admitted.state.head != next.state.head) {
+            self.theft.get_or_insert(("invalid-entry", format!("signer {signer}: {kind}")));
+        }
+        self.count(kind, HowFar::Written, "written");
+        self.append(next, command, Some(kind));
+        true
     }
 
     /// Writes a command with altered fields, sometimes with the events of the original.

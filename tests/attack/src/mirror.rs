@@ -148,7 +148,9 @@ impl Heist {
                 self.mirror = Some(mirror);
                 continue;
             };
-            let is_genuine = note == genuine_note && entries == log.raw_entries_after(before);
+            // The mirror downloads no entries for a checkpoint that it already has.
+            let missing = log.raw_entries_after(before);
+            let is_genuine = note == genuine_note && (missing.is_empty() || entries == missing);
             let outcome = mirror.step(note, entries).err();
             if !is_genuine {
                 self.count("false feed", HowFar::Mirror, outcome.as_deref().unwrap_or("accepted"));

@@ -73,7 +73,8 @@ impl Heist {
     pub(crate) fn observe(&mut self, fact: AttestedFact) -> Option<()> {
         let cast = Arc::clone(&self.cast);
         let contents = Contents::from([(fact, fact_content(&self.log().state, fact)?)]);
-        if self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
+        let is_required = missing_observers(&self.log().state, fact) > 0;
+        if is_required && self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
             // Asked while the transaction has only one confirmation, which it can't have seen before.
             self.observer_memory.retain(|(observer, _), _| *observer != 2);
             self.shallow_depth = Some(1);

@@ -145,11 +145,10 @@ impl Heist {
             _ => "changed request",
         };
         let response = self.deliver(signer, &changed, changed.to_string().as_bytes());
-        if changed == *request {
+        if changed == *request || self.is_stolen(signer) {
             return response;
         }
-        let how_far = if self.is_stolen(signer) { HowFar::OwnCopy } else { HowFar::Signer };
-        self.count(kind, how_far, outcome(&response));
+        self.count(kind, HowFar::Signer, outcome(&response));
         if outcome(&response) == "accepted" {
             self.tell(|| format!("signer {signer} accepts a request with another {fields}"));
         }

@@ -70,6 +70,8 @@ pub(crate) struct Spending {
     /// Set if it spends a nonexistent output, so that it can never take effect.
     pub(crate) is_phantom: bool,
     pub(crate) outputs: Vec<Output>,
+    /// Set if an output doesn't return to the wallet.
+    pub(crate) leaves_wallet: bool,
     pub(crate) has_data: bool,
     pub(crate) fee: u128,
     /// One for a single payment or a grant, one for each member of a batch, and none for other
@@ -209,9 +211,24 @@ impl TrueChain {
         self.mined.values().any(|id| *id == spending.id)
     }
 
-    /// Returns whether a transaction is mined and hasn't reverted.
-    pub(crate) fn has_succeeded(&self, spending: &Spending) -> bool {
-        self.is_mined(spending) && !self.reverted.contains(&spending.id)
+    /// Returns whether a transaction is a payment, unlike a cancellation, a CPFP child or one that
+    /// has reverted. A consolidation of UTXOs looks like its own cancellation, so it isn't one either.
+    fn pays(&self, spending: &Spending) -> bool {
+        if !spending.shares.is_empty() {
+            spending.shares.iter().any(|share| share.paid.is_some())
+        } else if self.chain_id.is_some() {
+            self.effects(spending).any(|output| spending.has_effect(output))
+        } else {
+            spending.leaves_wallet
+        }
+    }
+
+    /// Returns whether a transfer's transaction, and not just its cancellation, has succeeded.
+    pub(crate) fn has_paid(&self, transfer: &str) -> bool {
+        let has_payment = self.signed_for(transfer).any(|signed| self.pays(signed));
+        self.signed_for(transfer)
+            .filter(|signed| self.pays(signed) || !has_payment)
+            .any(|signed| self.is_mined(signed) && !self.reverted.contains(&signed.id))
     }
 
     /// Returns the transactions that were signed for a transfer.
@@ -228,13 +245,7 @@ impl TrueChain {
                     .iter()
                     .any(|share| !share.is_grant && share.payment.transfer == transfer)
         };
-        let has_paid = |spending: &Spending| {
-            if spending.shares.is_empty() && self.chain_id.is_some() {
-                return self.effects(spending).any(|output| spending.has_effect(output));
-            }
-            spending.shares.iter().any(|share| share.paid.is_some())
-        };
-        self.sum(|spending| (is_meant(spending) && has_paid(spending)).then_some(1)) > 0
+        self.sum(|spending| (is_meant(spending) && self.pays(spending)).then_some(1)) > 0
     }
 
     /// Returns the outputs of a mined transaction, unless it failed.

@@ -172,6 +172,7 @@ impl Judge {
         require(!is_invented, "money-that-never-was", spending.id.clone())?;
         transfer.clone_into(&mut spending.transfer);
         spending.wallet = wallet;
+        spending.leaves_wallet = !leaving.is_empty();
         spending.shares = self.find_shares(&spending, members, &leaving);
         self.chain.add(spending.clone());
         if spending.shares.is_empty() {
@@ -188,7 +189,7 @@ impl Judge {
             self.check_suspensions(share, now)?;
         }
         self.check_refunds()?;
-        Ok(!leaving.is_empty() && !spending.is_internal())
+        Ok(spending.leaves_wallet && !spending.is_internal())
     }
 
     pub(crate) fn is_kept(&self, script: &[u8], wallet: usize) -> bool {

@@ -257,7 +257,8 @@ impl Heist {
             allows: None,
         };
         let command = Command::RequestInternalTransfer(InternalRequested { intent, internal });
-        self.lie("needless channel", command).then(|| self.advance(transfer, 6))?
+        let steps = self.pick([3, 5, 5, 6])?;
+        self.lie("needless channel", command).then(|| self.advance(transfer, steps))?
     }
 
     /// Spends from the house account, which must keep covering the node: on a refill, or on anything

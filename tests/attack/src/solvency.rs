@@ -44,11 +44,7 @@ impl Judge {
         if !is_observed || chain.abandoned.contains(transfer) {
             return Ok(());
         }
-        let is_true = if is_paid {
-            chain.signed_for(transfer).any(|signed| chain.has_succeeded(signed))
-        } else {
-            !chain.can_pay(transfer)
-        };
+        let is_true = if is_paid { chain.has_paid(transfer) } else { !chain.can_pay(transfer) };
         require(is_true, "false-outcome", format!("{transfer} ended with paid = {is_paid}"))
     }
 

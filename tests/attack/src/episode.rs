@@ -95,6 +95,8 @@ const CALL_DEEDS: Deeds = &[
     ("abuse a balance deposit", 8, Heist::abuse_balance_deposit),
     ("abuse a sweep", 8, Heist::abuse_sweep),
     ("admit functions without approval", 3, Heist::forge_functions),
+    // The steps above would otherwise make rollbacks with nonces too rare.
+    ("provoke a rollback", 8, Heist::provoke_rollback),
 ];
 
 /// The additional kinds of step where the policy requires observers, and so has a mirror.
@@ -509,7 +511,7 @@ impl Heist {
         Some(())
     }
 
-    fn move_funds(&mut self) -> Option<()> {
+    pub(crate) fn move_funds(&mut self) -> Option<()> {
         let transfer = self.request_internal_transfer()?;
         let steps = self.pick([2, 3, 4, 5, 6])?;
         self.advance(transfer, steps)?;
@@ -585,7 +587,7 @@ impl Heist {
         let mut policy = log.state.governance.in_force().ok()?.policy.clone();
         policy.version += 1;
         let command = Command::TightenPolicy { policy, user: OFFICER };
-        for _ in 0..60 {
+        for _ in 0..240 {
             if self.forge(&command)
                 && let Some(transfer) = self.request(Some(3))
                 && self.log().state.open_transfers.contains(&transfer)

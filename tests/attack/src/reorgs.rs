@@ -9,21 +9,26 @@ use strongroom_domain::{
 
 use crate::{
     heist::Heist,
-    stage::{COIN, INITIATOR, MAX_FEE, WALLETS},
+    stage::{COIN, INITIATOR, MAX_FEE, Safeguard, WALLETS},
 };
 
 /// The number of steps after which a new withdrawal is broadcast.
 const STEPS_TO_BROADCAST: usize = 5;
 
 impl Heist {
-    /// Confirms a few withdrawals, and searches offline for reports after which the books don't add
-    /// up. Signers get only the last sequence that it tries.
+    /// Makes a few transfers of any kind, and searches offline for reports after which the books
+    /// don't add up. Signers get only the last sequence that it tries.
     pub(crate) fn invent_reorgs(&mut self) -> Option<()> {
         self.hostility = 0;
         for _ in 0..self.pick(1..4)? {
             if let Some(intent) = self.any_intent() {
                 self.withdraw(intent, STEPS_TO_BROADCAST + 1);
             }
+        }
+        if self.cast.has(Safeguard::LightningNode) {
+            self.open_channel();
+        } else if self.one_in(2) {
+            self.move_funds();
         }
         let start = self.log();
         for report in 0..48 {

@@ -45,19 +45,39 @@ impl<'a> Element<'a> {
         self.try_get(&format!("attribute/{name}"))?.as_str().map(str::to_owned)
     }
 
-    /// Scrolls the element into view and clicks it.
+    /// Scrolls the element into view and clicks it. Panics if the element no longer exists.
     pub fn click(&self) {
-        self.browser.count_click();
+        assert!(self.try_click(), "the page has replaced the element to click");
+    }
+
+    /// Like [`Self::click`], but returns `false` without clicking if the element no longer exists.
+    pub(super) fn try_click(&self) -> bool {
         // Unlike a user, drivers don't scroll to an element hidden behind the phone layout's bottom
         // bar.
         let script = "arguments[0].scrollIntoView({ block: 'center' })";
         let element = json!({ ELEMENT: self.path.trim_start_matches("/element/") });
-        self.browser.post("/execute/sync", &json!({ "script": script, "args": [element] }));
-        self.browser.post(&format!("{}/click", self.path), &json!({}));
+        let scroll = json!({ "script": script, "args": [element] });
+        let is_clicked = self.try_post("/execute/sync", &scroll)
+            && self.try_post(&format!("{}/click", self.path), &json!({}));
+        if is_clicked {
+            self.browser.count_click();
+        }
+        is_clicked
     }
 
-    pub(super) fn clear(&self) {
-        self.browser.post(&format!("{}/clear", self.path), &json!({}));
+    /// Replaces the element's text. Returns `false` if the element no longer exists.
+    pub(super) fn try_fill(&self, text: &str) -> bool {
+        self.try_post(&format!("{}/clear", self.path), &json!({}))
+            && self.try_post(&format!("{}/value", self.path), &json!({"text": text}))
+    }
+
+    /// Returns `false` if the element no longer exists, and panics on any other error.
+    fn try_post(&self, path: &str, body: &Value) -> bool {
+        match self.browser.try_post(path, body) {
+            Ok(_) => true,
+            Err(error) if error.to_string().contains("stale element reference") => false,
+            Err(error) => panic!("the browser: {error}"),
+        }
     }
 
     /// Types into the element, without clearing it first.

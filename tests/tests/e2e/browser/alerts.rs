@@ -29,11 +29,7 @@ pub(super) fn await_cleared(strongroom: &Deployment, job: &str) {
 /// Clicks a button or link of the alert that contains `about`.
 pub(super) fn act_on(browser: &Browser, about: &str, action: &str) {
     browser.await_text(ALERTS, about);
-    browser.look(&format!(
-        "const alert = [...document.querySelectorAll('.alerts > li')].find((item) => item.textContent.includes({about:?}));
-         [...alert.querySelectorAll('a, button')].find((control) => control.textContent === {action:?}).id = 'chosen-action';"
-    ));
-    browser.await_shown("#chosen-action").click();
+    browser.click_in_item(about, action);
 }
 
 /// Creates a token that this host may not use, and uses it.

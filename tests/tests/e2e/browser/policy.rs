@@ -23,6 +23,13 @@ fn id_in_url(browser: &Browser) -> String {
     browser.url().rsplit('/').next().unwrap().to_owned()
 }
 
+/// Saves the rule once its preview contains `summary`. The preview arrives after the last keystroke
+/// and moves the button, so an earlier click can miss.
+fn save_rule(browser: &Browser, summary: &str) {
+    browser.await_text("#rule-preview", summary);
+    browser.click_on("Save to draft");
+}
+
 #[test]
 fn a_limit_and_an_address_are_added_and_the_address_is_paid() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -52,8 +59,7 @@ fn draft_a_limit_and_an_address(strongroom: &Deployment, browser: &Browser) {
     browser.fill("Name", "Client daily");
     browser.fill("At most", "0.5");
     browser.choose("At most: unit", "ETH");
-    browser.await_text("#rule-preview", "0.5 ETH per client in 24 hours");
-    browser.click_on("Save to draft");
+    save_rule(browser, "0.5 ETH per client in 24 hours");
     browser.await_text("#changes", "client-daily Tightens");
 
     browser.click_on("Edit another rule");
@@ -183,7 +189,7 @@ fn draft_a_token_and_a_network(strongroom: &Deployment, browser: &Browser) {
     browser.fill("At most", "1000");
     browser.choose("At most: unit", "EURX");
     browser.choose("Counted", "Per wallet");
-    browser.click_on("Save to draft");
+    save_rule(browser, "1,000 EURX per wallet");
     browser.await_text("#changes", "1,000 EURX per wallet");
     browser.click_on("New network");
     browser.fill("Or another EVM chain", "evm-59144-eth");
@@ -200,7 +206,7 @@ fn backtest_and_tighten(strongroom: &Deployment, browser: &Browser) {
     browser.goto(&strongroom.server.page("/policy"));
     browser.click_on("Edit client-daily");
     browser.fill("At most", "0.05");
-    browser.click_on("Save to draft");
+    save_rule(browser, "0.05 ETH");
     browser.await_text("#changes", "Tightens");
     browser.click_on("Run backtest");
     let result = browser.await_text("#backtest table", "Harbor Trading");

@@ -191,7 +191,9 @@ fn posting_lines(
             day: time(posting.read("time")?, Timestamp::EPOCH),
             title: match (column, posting.text("purpose")) {
                 ("fee", _) => "Network fee".to_owned(),
-                ("paid", "deposit") => "Repayment of what the client owed".to_owned(),
+                ("paid", "deposit" | "overdraft_covered") => {
+                    "Repayment of what the client owed".to_owned()
+                }
                 (_, purpose) => words(purpose),
             },
             path: path.clone(),

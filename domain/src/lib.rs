@@ -131,7 +131,7 @@ pub use decision::{
     counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
 };
 pub use decision::{
-    SubsidyHeadroom, can_subsidize, default_participants, has_one_address, majority,
+    SubsidyHeadroom, can_subsidize, check_funded, default_participants, has_one_address, majority,
 };
 pub use event::{DecodeError, Event};
 pub use id::{

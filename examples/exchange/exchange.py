@@ -117,6 +117,8 @@ class Exchange:
             # All of it, even if it is spent: `posting.paid` is only what the account still had.
             for row in db.execute("DELETE FROM deposits WHERE id = ? RETURNING amount", (posting.deposit_id,)).fetchall():
                 credit(db, posting.account_id, -int(row["amount"]))
+        elif posting.purpose == "overdraft_covered":
+            return  # The reversal has already taken it.
         # Our orders were debited in advance. Ignoring their postings makes a false reversal harmless.
         elif not db.execute("SELECT 1 FROM orders WHERE transaction_id = ?", (posting.transaction_id,)).fetchone():
             logging.error("we never ordered posting %s, so its account is frozen", posting.id)

@@ -10,9 +10,9 @@ use futures::future::join_all;
 use strongroom_domain::{
     ErrorCode, Reason, Refusal, SignerId, TransferId, approval_message,
     audit::check_member,
-    check_request_frozen, check_trusted,
+    check_funded, check_request_frozen, check_trusted,
     protocol::{SignerRequest, SignerResponse},
-    transfer::{Abstention, Attempts, ReturnPurpose},
+    transfer::{Abstention, Attempts, ReturnPurpose, Transfer},
 };
 
 /// A signer that did not abstain.
@@ -72,6 +72,24 @@ impl Transfers {
         }
 
         Err(StepError::Unavailable(reasons::awaiting_abstentions(silent, until, reason)))
+    }
+
+    /// Ends an unsigned transfer whose account has become overdrawn. If it waited, its nonce or
+    /// UTXOs would hold up other clients' withdrawals. Returns `None` for any other transfer.
+    pub(super) async fn end_unfunded(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        signing: &mut Signing,
+    ) -> Result<Option<Next>, StepError> {
+        let Transfer::Signing(attempts) = transfer else { return Ok(None) };
+        if !attempts.complete.is_empty() || attempts.request.is_batch() {
+            return Ok(None);
+        }
+        match self.bus.read(|state| check_funded(state, &attempts.request, attempts.returns)) {
+            Ok(()) => Ok(None),
+            Err(refusal) => self.give_up(id, attempts, refusal.reason, signing).await.map(Some),
+        }
     }
 
     /// Dissolves an unsigned batch that has a member which signers would refuse, so that the others

@@ -66,7 +66,7 @@ use std::{
 use strongroom_domain::{
     Command, ErrorCode, Network, Reason, Refusal, Stream, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
-    check_issuer_freeze, check_request_frozen,
+    check_funded, check_issuer_freeze, check_request_frozen,
     deposit::BlockRef,
     governance::Role,
     screening::{Screening, ScreeningSubject},
@@ -257,6 +257,9 @@ impl Transfers {
         if let Some(next) = self.end_call_or_grant(transfer, &mut scratch.signing).await? {
             return Ok(next);
         }
+        if let Some(next) = self.end_unfunded(id, transfer, &mut scratch.signing).await? {
+            return Ok(next);
+        }
         if let Some(wait) = self.blocked(transfer) {
             if let Some(attempts) = transfer.attempts()
                 && let Some(next) = self.dissolve_batch(id, attempts, &mut scratch.signing).await?
@@ -307,14 +310,18 @@ impl Transfers {
         })
     }
 
-    /// Returns the wait for the end of a freeze that covers the transfer.
-    fn frozen(
+    /// Returns the wait for the end of a freeze or an overdraft that stops the attempt.
+    fn frozen_or_unfunded(
         &self,
         request: &TransferRequest,
         returns: Option<ReturnPurpose>,
     ) -> Option<StateReason> {
-        let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
-        Some(StateReason::new(reasons::transfer_frozen(refusal.reason)).alert(Role::Initiator))
+        if let Err(refusal) = self.bus.read(|state| check_request_frozen(state, request, returns)) {
+            let frozen = reasons::transfer_frozen(refusal.reason);
+            return Some(StateReason::new(frozen).alert(Role::Initiator));
+        }
+        let refusal = self.bus.read(|state| check_funded(state, request, returns)).err()?;
+        Some(self.wait(self.settings.look_every, refusal.reason).alert(Role::Initiator))
     }
 
     /// Returns the wait for a screening result that has become too old or is no longer clear. A
@@ -353,7 +360,7 @@ impl Transfers {
                 .or(attempts.returns)
         });
         if let Some(wait) =
-            self.frozen(request, returns).or_else(|| self.uncleared(request, returns))
+            self.frozen_or_unfunded(request, returns).or_else(|| self.uncleared(request, returns))
         {
             return Some(wait);
         }

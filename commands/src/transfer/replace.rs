@@ -140,7 +140,7 @@ impl Transfers {
         attempts: &Attempts,
         returns: Option<ReturnPurpose>,
     ) -> Result<Next, StepError> {
-        if let Some(wait) = self.frozen(&attempts.request, returns) {
+        if let Some(wait) = self.frozen_or_unfunded(&attempts.request, returns) {
             return Ok(Next::Wait(wait));
         }
         let cancels = returns == Some(ReturnPurpose::Cancellation);

@@ -122,7 +122,7 @@ impl Transfers {
         let signing = &mut scratch.signing;
         self.checkpoints.wait_for_witnesses(attempts.current.key, signing.position).await?;
         // A freeze may have been recorded meanwhile, and signers may not have its entry yet.
-        if let Some(wait) = self.frozen(&attempts.request, attempts.returns) {
+        if let Some(wait) = self.frozen_or_unfunded(&attempts.request, attempts.returns) {
             return Ok(Next::Wait(wait));
         }
         let session = SigningSession {

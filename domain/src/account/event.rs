@@ -100,6 +100,8 @@ pub enum Cause {
     Transfer(TransferId),
     /// The quorum of this proposal wrote off tokens that their issuer burned or seized.
     WriteOff(ProposalId),
+    /// A hold was released while the account was overdrawn, so its funds repaid the overdraft.
+    Overdraft,
     /// A quorum approved a book transfer between accounts.
     BookTransfer {
         /// The proposal that approved it.
@@ -156,7 +158,7 @@ pub enum Purpose {
     Deposit,
     /// A reorg reverted a confirmed deposit or transfer.
     Reversal,
-    /// Part of a deposit or a book transfer repaid the client's overdraft.
+    /// Part of a deposit, a book transfer or a released hold repaid the client's overdraft.
     OverdraftCovered,
     /// The amount that a transfer delivered to its destination.
     Withdrawal,

@@ -120,6 +120,8 @@ pub enum Command {
     Restore(Charge),
     /// Releases the hold of a transfer that ended without a payment.
     VoidHold { transfer: TransferId },
+    /// Repays as much of the overdraft as the balance without holds allows.
+    RepayOverdraft { account: AccountId },
     /// Records that a supervisor requested the client's name.
     RequestName(NameRequested),
 }
@@ -233,6 +235,15 @@ impl ActiveAccount {
         Posted { cause, asset: self.asset, entries }.into()
     }
 
+    /// Refuses while the account has an overdraft.
+    pub(crate) fn check_not_overdrawn(&self) -> Result<(), Refusal> {
+        if self.overdraft.is_zero() {
+            return Ok(());
+        }
+        ErrorCode::AccountOverdraft
+            .refuse(reasons::account_overdrawn(self.asset.amount(self.overdraft)))
+    }
+
     /// Refuses to spend more than is available, or anything at all while the account has an
     /// overdraft. `insufficient` builds the reason from the needed and the available amount.
     fn check_available(
@@ -240,10 +251,7 @@ impl ActiveAccount {
         amount: Amount,
         insufficient: fn(AssetAmount, AssetAmount) -> Reason,
     ) -> Result<(), Refusal> {
-        if !self.overdraft.is_zero() {
-            return ErrorCode::AccountOverdraft
-                .refuse(reasons::account_overdrawn(self.asset.amount(self.overdraft)));
-        }
+        self.check_not_overdrawn()?;
         if amount > self.available() && !self.frozen.is_zero() {
             return ErrorCode::AccountOverdraw.refuse(reasons::balance_frozen_by_issuer(
                 self.asset.amount(self.frozen),
@@ -278,6 +286,16 @@ impl ActiveAccount {
             (client, custody, from_client, purpose),
             (overdraft, custody, rest, purpose),
         ]))
+    }
+
+    fn repay_overdraft(&self, account: AccountId) -> Vec<AccountEvent> {
+        let entries = journal_entries([(
+            LedgerAccount::Client(account),
+            LedgerAccount::Overdraft(account),
+            self.overdraft.min(self.without_holds()),
+            Purpose::OverdraftCovered,
+        )]);
+        if entries.is_empty() { Vec::new() } else { vec![self.posted(Cause::Overdraft, entries)] }
     }
 
     fn change_frozen(&self, before: Amount, after: Amount) -> Result<Vec<AccountEvent>, Refusal> {
@@ -498,6 +516,7 @@ impl Aggregate for Account {
                 self.active()?.hold(transfer)?;
                 Ok(vec![HoldVoided { transfer }.into()])
             }
+            Command::RepayOverdraft { account } => Ok(self.active()?.repay_overdraft(account)),
             Command::RequestName(requested) => {
                 self.active()?;
                 check_reason(&requested.reason)?;

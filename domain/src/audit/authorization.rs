@@ -144,6 +144,7 @@ pub(super) fn authorized(
         return ErrorCode::WalletReserved.refuse(reasons::reservation_not_found());
     }
     decision::check_request_frozen(state, request, attempts.returns)?;
+    decision::check_funded(state, request, attempts.returns)?;
     decision::check_released(request, request.delay_s, now)?;
     // The approval must not have expired at `valid_at`. A signer that signed in time may sign a
     // replacement later, because that makes the same payment or none. Using the Unix epoch disables
@@ -198,7 +199,7 @@ pub(super) fn authorized(
 }
 
 /// Applies the checks of a standalone withdrawal to a batch member, or to a call that needs an
-/// allowance: freezes, the time lock, the hold and the approval.
+/// allowance: freezes, overdrafts, the time lock, the hold and the approval.
 ///
 /// The approval must not have expired at `valid_at`.
 pub fn check_member(
@@ -209,6 +210,7 @@ pub fn check_member(
 ) -> Result<AuthorizedMember<'_>, Refusal> {
     let check = |request: &TransferRequest| {
         decision::check_frozen(state, &request.intent)?;
+        decision::check_funded(state, request, None)?;
         decision::check_released(request, request.delay_s, now)?;
         check_hold(state, request)?;
         check_approval(state, request, now, valid_at)

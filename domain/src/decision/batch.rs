@@ -143,6 +143,7 @@ pub(super) fn authorize(
     let request = TransferRequest::from(formed);
     // Apply the same checks as for a single withdrawal's attempt, covering each member.
     freeze::check_request(state, &request, None)?;
+    super::check_funded(state, &request, None)?;
     execution::check_attempt(state, intent, &attempt)?;
     signers::check_builds(state, &attempt.signers)?;
     // The batch must not take the ID of a pruned transfer, or one that belongs to an order.

@@ -10,7 +10,7 @@
 
 use super::{
     DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, issuer_freezes,
-    observers, proposal, signers, stuck,
+    observers, overdrafts, proposal, signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
@@ -138,6 +138,7 @@ pub(super) fn authorize(
         Spends::Balance => reserve_balance(None)?,
     };
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
+    overdrafts::check_funded(state, request, None)?;
     let has_other_bytes =
         transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
     let events = state.decide_transfer(id, transfer::Command::Authorize(attempt))?;

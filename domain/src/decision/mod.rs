@@ -29,6 +29,7 @@ mod key_change;
 pub(crate) mod labels;
 mod max_balance;
 pub(crate) mod observers;
+mod overdrafts;
 pub(crate) mod own_node;
 mod policy_change;
 mod prices;
@@ -64,6 +65,7 @@ pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
 };
+pub use overdrafts::check_funded;
 pub use own_node::node_headroom;
 pub use proposal::{can_vote, counted_voters, is_void as is_proposal_void, proposal_context};
 pub use request::evaluate_policy;
@@ -110,7 +112,8 @@ pub fn decide(
     }
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
-    let events = batch::with_members(state, events_of(state, command, now)?)?.0;
+    let events = batch::with_members(state, events_of(state, command, now)?)?;
+    let events = overdrafts::with_repayments(state, events)?.0;
     crate::governance::check_protocol_version_is_known(&events)?;
     Ok(events)
 }

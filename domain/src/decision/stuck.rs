@@ -34,6 +34,7 @@ pub(super) fn authorize_return(
     let request = state.request(id)?;
     let intent = &request.intent;
     freeze::check_request(state, request, Some(returned.returns))?;
+    super::check_funded(state, request, Some(returned.returns))?;
     super::internal_transfers::check_budget(state, request, now)?;
     let (wallet, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_builds(state, &returned.attempt.signers)?;

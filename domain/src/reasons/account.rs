@@ -7,7 +7,7 @@ crate::define_reasons! {
         "the account does not exist";
     account_overdrawn(overdraft: AssetAmount) =
         "the account is overdrawn by {overdraft}, because a reorg or a write-off removed funds that \
-         it had already spent",
+         it had already spent or locked",
         next "Repay the overdraft first";
     insufficient_balance(needed: AssetAmount, available: AssetAmount) =
         "the transfer requires {needed} including any max fee, but the account has only \

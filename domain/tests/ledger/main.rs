@@ -57,6 +57,7 @@ mod nfts;
 mod observers;
 mod offline_sessions;
 mod orders;
+mod overdrafts;
 mod own_clock;
 mod planned_wallets;
 mod policy;

@@ -73,6 +73,7 @@ impl Flow {
             (Purpose::BookTransfer, _) | (Purpose::OverdraftCovered, LedgerAccount::Clearing) => {
                 Some(Self::BookTransfers)
             }
+            (Purpose::OverdraftCovered, LedgerAccount::Client(_)) => Some(Self::Overdrafts),
             (Purpose::Deposit | Purpose::OverdraftCovered, _) => Some(Self::Deposits),
             (Purpose::Withdrawal, _) => Some(Self::Withdrawals),
             (Purpose::NetworkFee, _) => Some(Self::NetworkFees),
@@ -173,12 +174,12 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
             LedgerAccount::Client(_) => add(flow, side)?,
             // The flow shows the full amount, and the overdraft offsets the part that never
             // reached the balance.
-            LedgerAccount::Overdraft(_) => {
+            LedgerAccount::Overdraft(_) if flow != Flow::Overdrafts => {
                 add(flow, side)?;
                 add(Flow::Overdrafts, other_side)?;
             }
             LedgerAccount::Fees(_) => add(Flow::AbsorbedFees, side)?,
-            LedgerAccount::Custody(_) | LedgerAccount::Clearing => {}
+            LedgerAccount::Overdraft(_) | LedgerAccount::Custody(_) | LedgerAccount::Clearing => {}
         }
     }
     Ok(())

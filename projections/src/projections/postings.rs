@@ -53,9 +53,10 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::one_of(
             "purpose",
-            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal", "write_off"],
+            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal", "write_off", "overdraft_covered"],
             "`network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. \
-             `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens.",
+             `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. \
+             `overdraft_covered`: funds that were no longer locked repaid an overdraft.",
         ),
         Column::text(
             "external_id",
@@ -118,6 +119,7 @@ fn cause_columns(
             Ok(json!({ "purpose": purpose, "deposit": deposit }))
         }
         Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
+        Cause::Overdraft => Ok(json!({ "purpose": Purpose::OverdraftCovered })),
         Cause::WriteOff(proposal) => {
             Ok(json!({ "purpose": Purpose::WriteOff, "proposal": proposal }))
         }
@@ -149,13 +151,14 @@ impl Turnover {
     fn add_up(entries: &[JournalEntry]) -> Option<Self> {
         let mut sums = Self::default();
         for &JournalEntry { debit, credit, amount, purpose } in entries {
-            // Funds that repay an overdraft count as both received and paid, so that the client
-            // sees the full amount that arrived.
-            let covers_overdraft = matches!(credit, LedgerAccount::Overdraft(_));
+            // Incoming funds that repay an overdraft count as both received and paid, so that the
+            // client sees the full amount that arrived.
+            let is_debit = matches!(debit, LedgerAccount::Client(_));
+            let covers_overdraft = !is_debit && matches!(credit, LedgerAccount::Overdraft(_));
             if covers_overdraft || matches!(credit, LedgerAccount::Client(_)) {
                 sums.received = sums.received.checked_add(amount)?;
             }
-            if covers_overdraft || matches!(debit, LedgerAccount::Client(_)) {
+            if covers_overdraft || is_debit {
                 let sum =
                     if purpose == Purpose::NetworkFee { &mut sums.fee } else { &mut sums.paid };
                 *sum = sum.checked_add(amount)?;

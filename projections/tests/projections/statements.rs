@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorized};
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{ANN, BEN, CLIENT, any_failure},
+    names::{ANN, BEN, CLIENT, INITIATOR, any_failure},
 };
 use strongroom_projections::{
     ATTEMPTS, Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
@@ -115,6 +115,21 @@ async fn an_overdraft_is_paid_by_what_the_account_receives_next() {
     let asset = LTC.network.native_asset();
     let sides = projections.view(|view| Ok(view.balances()?[&asset].all())).unwrap().unwrap();
     assert_eq!(sides.debits, sides.credits);
+}
+
+#[tokio::test]
+async fn an_overdraft_is_paid_by_what_a_canceled_withdrawal_unlocks() {
+    let mut ledger = funded();
+    ledger.request_withdrawal(ledger.intent(LTC, 1, 99_000, 1_000), 1).unwrap();
+    ledger.run(Command::RevertDeposit { deposit: LTC.deposit(1) });
+    ledger.run(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR });
+    let (projections, _directory) = read_model(&ledger).await;
+    let expected = [
+        ["deposit", "500000", "0", "0", "500000", "0"],
+        ["reversal", "0", "400000", "0", "100000", "100000"],
+        ["overdraft_covered", "0", "100000", "0", "0", "0"],
+    ];
+    assert_eq!(postings(&projections).iter().map(figures).collect::<Vec<_>>(), expected);
 }
 
 #[tokio::test]

@@ -78,7 +78,7 @@ impl WriteOffFrozenBalance {
             let reason = reasons::write_off_unfunded(self.account, self.asset.amount(self.amount));
             return ErrorCode::AccountOverdraw.refuse(reason);
         }
-        // An overdraft doesn't stop withdrawals that already have a hold.
+        // An overdraft doesn't stop withdrawals that are already signed.
         if self.amount > account.without_holds() && !account.holds.is_empty() {
             return ErrorCode::HoldState.refuse(reasons::write_off_blocked_by_holds(self.account));
         }

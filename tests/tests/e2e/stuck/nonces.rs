@@ -25,6 +25,28 @@ fn has(strongroom: &Deployment, transaction: &str) {
 }
 
 #[test]
+fn an_overdrawn_withdrawal_frees_its_nonce_without_paying() {
+    let network = Network::ETHEREUM_DEV;
+    let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
+    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let mut unbacked = payments[0].clone();
+    let backed = desk.available(&unbacked.custody.account);
+    strongroom.deposit(&unbacked.custody, backed);
+    unbacked.amount = backed;
+    let (transfer, proposal) = desk.request_withdrawal(&unbacked);
+    strongroom.signal_signers("STOP");
+    desk.approve(&proposal);
+    desk.wait_for(&transfer, &["signing"]);
+    node.reorg(CONFIRMED_DEPTH);
+    node.mine(1);
+    desk.await_available(&unbacked.custody.account, 0);
+    strongroom.signal_signers("CONT");
+    desk.wait_for(&transfer, &["failed"]);
+    desk.await_available(&unbacked.custody.account, backed);
+    strongroom.withdraw(&payments[1]);
+}
+
+#[test]
 fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);

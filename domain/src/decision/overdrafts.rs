@@ -1,0 +1,65 @@
+//! Keeps an overdrawn account from spending other clients' funds.
+//!
+//! A reorg can remove a deposit that backs a transfer's hold. The hold must stay, because a
+//! transaction may already be signed, so the account is overdrawn instead. From then on nothing but
+//! a cancellation is signed for it, and whatever a hold releases repays the overdraft.
+
+use super::{DecisionResult, Events, calls, decide_on};
+use crate::{
+    AccountId, Aggregate as _, ErrorCode, Event, Refusal, State, Stream, account, reasons,
+    transfer::{ReturnPurpose, TransferRequest},
+};
+use std::collections::BTreeMap;
+
+/// Checks that every account that pays for an attempt has the funds behind its holds. `returns` is
+/// the attempt's purpose, or `None` for the payment itself.
+///
+/// # Errors
+///
+/// [`ErrorCode::AccountOverdraft`] if an account of the transfer, of a batch's member, or of
+/// the call that an allowance is for, is overdrawn.
+pub fn check_funded(
+    state: &State,
+    request: &TransferRequest,
+    returns: Option<ReturnPurpose>,
+) -> Result<(), Refusal> {
+    if returns == Some(ReturnPurpose::Cancellation) {
+        return Ok(());
+    }
+    let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);
+    for id in members.chain(calls::granted_call(state, request)) {
+        if let Some(member) = state.transfer(id).request() {
+            check_funded(state, member, None).map_err(|refusal| refusal.for_member(id))?;
+        }
+    }
+    if request.is_batch() {
+        return Ok(());
+    }
+    request.held()?.keys().try_for_each(|asset| check_account(state, request.intent.payer(*asset)))
+}
+
+fn check_account(state: &State, id: AccountId) -> Result<(), Refusal> {
+    state.active_account(id)?.check_not_overdrawn()
+}
+
+/// Extends a decision's events with the repayment of overdrafts from the holds that it releases.
+/// Runs after every command, because one decision can release several holds of an account.
+pub(super) fn with_repayments(state: &State, events: Events) -> DecisionResult {
+    let mut accounts = BTreeMap::new();
+    for (stream, event) in &events.0 {
+        if let (Stream::Account(id), Event::Account(event)) = (stream, event)
+            && state.overdrawn_accounts.contains(id)
+            && let Some(before) = state.accounts.get(id)
+        {
+            let account = accounts.entry(*id).or_insert_with(|| before.clone());
+            account.evolve(event, state.time).map_err(|error| {
+                let reason = reasons::amount_overflow().with_diagnostic(error);
+                Refusal::new(ErrorCode::AmountInvalid, reason)
+            })?;
+        }
+    }
+    let repayments = accounts.iter().map(|(id, account)| {
+        decide_on(Stream::Account(*id), account, account::Command::RepayOverdraft { account: *id })
+    });
+    Ok(events.and(repayments.collect::<DecisionResult>()?))
+}

@@ -51,18 +51,29 @@ pub(crate) struct ConfirmOnChain {
     /// A transaction that the chain has confirmed.
     #[arg(long, group = "fact", value_name = "TRANSACTION")]
     paid: Option<IdOrLabel>,
-    /// A transaction whose latest attempt has ended without a payment.
+    /// A transaction that failed or was canceled on chain, or cost more than its max fee.
+    #[arg(long, group = "fact", value_name = "TRANSACTION")]
+    outcome: Option<IdOrLabel>,
+    /// A Tron transaction whose attempts have all expired.
     #[arg(long, group = "fact", value_name = "TRANSACTION")]
     unpaid: Option<IdOrLabel>,
+    /// Confirm instead that a reorg removed the block of the --deposit or the --paid transaction.
+    #[arg(long, conflicts_with_all = ["outcome", "unpaid"])]
+    reorg: bool,
 }
 
 impl ConfirmOnChain {
     fn fact(&self, session: &Session) -> Result<Value> {
         if let Some(deposit) = &self.deposit {
-            return Ok(json!({ "deposit": session.find(&DEPOSIT, deposit)? }));
+            let fact = if self.reorg { "deposit_orphaned" } else { "deposit" };
+            return Ok(json!({ fact: session.find(&DEPOSIT, deposit)? }));
+        }
+        if let Some(transaction) = &self.outcome {
+            return Ok(json!({ "outcome": session.find(&TRANSACTION, transaction)? }));
         }
         let Some(unpaid) = &self.unpaid else {
-            return Ok(json!({ "paid": session.find_optional(&TRANSACTION, self.paid.as_ref())? }));
+            let fact = if self.reorg { "payment_orphaned" } else { "paid" };
+            return Ok(json!({ fact: session.find_optional(&TRANSACTION, self.paid.as_ref())? }));
         };
         let id = session.find(&TRANSACTION, unpaid)?;
         let details = session.get(&format!("/transactions/{id}/details"))?;

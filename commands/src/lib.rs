@@ -40,6 +40,7 @@ pub mod bus;
 pub mod ceremony;
 mod chain_nodes;
 pub mod checkpoints;
+mod claims;
 mod clock;
 pub mod deadlines;
 pub mod deposits;

@@ -43,10 +43,17 @@ fn question(fact: &AttestedFact) -> String {
 /// Finds the fact about a deposit or transfer. The proposal is refused later if nothing is waiting
 /// for that fact.
 fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
-    let deposit = id.parse().ok().map(AttestedFact::Deposit);
-    let transfer = id.parse::<TransferId>().ok().and_then(|id| state.transfers.get(&id));
+    let deposit = id.parse().ok();
     // The facts about a batch apply to all of its members.
-    let batch = transfer.and_then(|transfer| state.transfers.get(&transfer.batch()?));
-    let facts = [deposit, batch.or(transfer).and_then(AttestedFact::for_transfer)];
+    let transfer = id.parse::<TransferId>().ok();
+    let transfer = transfer.and_then(|id| Some(state.transfers.get(&id)?.batch().unwrap_or(id)));
+    // An open claim is newer than what the deposit or transfer itself states.
+    let facts = [
+        deposit.map(AttestedFact::DepositOrphaned),
+        deposit.map(AttestedFact::Deposit),
+        transfer.map(AttestedFact::PaymentOrphaned),
+        transfer.map(AttestedFact::Outcome),
+        transfer.and_then(|id| AttestedFact::for_transfer(state.transfers.get(&id)?)),
+    ];
     facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
 }

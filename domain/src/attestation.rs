@@ -4,11 +4,15 @@
 //! happened. *Observers* close that gap: they are services run by independent operators, which
 //! compare the log with their own chain nodes and sign the facts that match. This module defines
 //! those facts and tracks who has attested to each. `decision/observers.rs` decides how many
-//! attestations are required.
+//! attestations are required, and `decision/evidence.rs` which commands need them.
+//!
+//! Observers attest only what the log states. Where a command itself needs evidence, the server
+//! first records a [`ChainClaim`], which posts nothing.
 
-pub use crate::reconciliation::Observed;
+pub use crate::reconciliation::{ClaimRecorded, Observed};
 use crate::{
-    DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    Amount, DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    deposit::BlockRef,
     governance::ServiceAccountSignature,
     reason::{IntoReasonParam, ReasonParam},
     reasons,
@@ -32,7 +36,8 @@ pub enum AttestedFact {
     Deposit(DepositId),
     /// The transfer's payment is confirmed in the recorded block, at the recorded cost.
     Paid(TransferId),
-    /// No attempt of the transfer, up to and including `attempt`, has paid or can still pay.
+    /// Every attempt of the transfer, up to and including `attempt`, has expired without entering a
+    /// block. Only for networks on which nothing but expiry invalidates a transaction.
     Unpaid {
         /// The unpaid transfer.
         transfer: TransferId,
@@ -46,6 +51,52 @@ pub enum AttestedFact {
         /// The wallet whose funds were counted.
         wallet: WalletId,
     },
+    /// The transfer's [`ChainClaim::Outcome`] is true. If that transaction didn't pay, it is final,
+    /// and no other attempt can still pay.
+    Outcome(TransferId),
+    /// The chain has another confirmed block at the height of the deposit's.
+    DepositOrphaned(DepositId),
+    /// The chain has another confirmed block at the height in which the transfer was confirmed.
+    PaymentOrphaned(TransferId),
+}
+
+/// The server's report of an on-chain event that the ledger follows only once it is attested.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ChainClaim {
+    /// One of a transfer's transactions is in a block.
+    Outcome(TransferOutcome),
+    /// A reorg removed the deposit's block. Its client can't spend it while this claim is open.
+    DepositOrphaned(DepositId),
+    /// A reorg removed the block of a confirmed transfer.
+    PaymentOrphaned(TransferId),
+}
+
+/// Which of a transfer's transactions was mined, and with what result.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TransferOutcome {
+    /// The transfer that the transaction ends.
+    pub transfer: TransferId,
+    /// The number of the mined attempt.
+    pub attempt: u32,
+    /// The block that contains it.
+    pub block: BlockRef,
+    /// Whether it paid the destination. `false` for a cancellation or a failed transaction.
+    pub is_paid: bool,
+    /// The fee that the network charged, in base units of the native asset.
+    pub fee: Amount,
+}
+
+impl ChainClaim {
+    /// Returns the fact by which observers attest this claim.
+    pub const fn fact(&self) -> AttestedFact {
+        match self {
+            Self::Outcome(outcome) => AttestedFact::Outcome(outcome.transfer),
+            Self::DepositOrphaned(id) => AttestedFact::DepositOrphaned(*id),
+            Self::PaymentOrphaned(id) => AttestedFact::PaymentOrphaned(*id),
+        }
+    }
 }
 
 /// An observer's signed confirmation that its own nodes show these facts.
@@ -75,6 +126,12 @@ pub struct Attestations {
     /// The parties that have attested to each fact.
     #[serde(with = "crate::as_list")]
     agreed: BTreeMap<AttestedFact, Vec<ObservedBy>>,
+    /// The open claims, by the fact that attests each.
+    #[serde(with = "crate::as_list")]
+    claims: BTreeMap<AttestedFact, ClaimRecorded>,
+    /// The uncredited deposits that have had an attestation. Unlike `agreed`, this survives changes
+    /// of governance, which the server can cause by tightening the policy.
+    attested_deposits: BTreeSet<DepositId>,
     /// The timestamp of each observer's latest log entry.
     last_entries: BTreeMap<UserId, Timestamp>,
     /// The wallets whose funds a reorg has changed since the open proof of reserves began.
@@ -90,8 +147,8 @@ impl AttestedFact {
         Some(Self::Unpaid { transfer, attempt: attempts.current.attempt })
     }
 
-    /// Returns the fact that is needed to end a transfer: [`Self::Paid`] if the log records it as
-    /// confirmed, and otherwise [`Self::Unpaid`].
+    /// Returns the fact about a transfer that needs no claim: [`Self::Paid`] if the log records it
+    /// as confirmed, and otherwise [`Self::Unpaid`].
     pub fn for_transfer(transfer: &Transfer) -> Option<Self> {
         let Transfer::Confirmed(payment) = transfer else { return Self::unpaid(transfer) };
         Some(Self::Paid(payment.attempts.request.intent.transfer))
@@ -109,6 +166,9 @@ impl fmt::Display for AttestedFact {
             Self::Reserve { epoch, wallet } => {
                 write!(f, "wallet {wallet} holds what epoch {epoch} counts")
             }
+            Self::Outcome(id) => write!(f, "transfer {id} has the reported outcome and fee"),
+            Self::DepositOrphaned(id) => write!(f, "a reorg removed the block of deposit {id}"),
+            Self::PaymentOrphaned(id) => write!(f, "a reorg removed the block of transfer {id}"),
         }
     }
 }
@@ -120,6 +180,9 @@ impl IntoReasonParam for AttestedFact {
             Self::Paid(id) => reasons::fact_transfer_paid(id),
             Self::Unpaid { transfer, attempt } => reasons::fact_transfer_unpaid(transfer, attempt),
             Self::Reserve { epoch, wallet } => reasons::fact_reserves_held(wallet, epoch),
+            Self::Outcome(id) => reasons::fact_transfer_outcome(id),
+            Self::DepositOrphaned(id) => reasons::fact_deposit_orphaned(id),
+            Self::PaymentOrphaned(id) => reasons::fact_payment_orphaned(id),
         })
     }
 }
@@ -133,6 +196,39 @@ impl Attestations {
     /// Returns the facts that have at least one attestation.
     pub fn facts(&self) -> impl Iterator<Item = AttestedFact> {
         self.agreed.keys().copied()
+    }
+
+    /// Returns the claims that the ledger hasn't followed yet.
+    pub fn claims(&self) -> impl Iterator<Item = &ChainClaim> {
+        self.claims.values().map(|recorded| &recorded.claim)
+    }
+
+    /// Returns the open claim that `fact` attests.
+    pub fn claim(&self, fact: AttestedFact) -> Option<&ClaimRecorded> {
+        self.claims.get(&fact)
+    }
+
+    /// Returns the outcome that the server claims for a transfer.
+    pub fn claimed_outcome(&self, transfer: TransferId) -> Option<&TransferOutcome> {
+        let claim = &self.claim(AttestedFact::Outcome(transfer))?.claim;
+        if let ChainClaim::Outcome(outcome) = claim { Some(outcome) } else { None }
+    }
+
+    /// Returns whether the server claims that a reorg has removed the deposit's block.
+    pub(crate) fn is_disputed(&self, deposit: DepositId) -> bool {
+        self.claims.contains_key(&AttestedFact::DepositOrphaned(deposit))
+    }
+
+    /// Returns whether an uncredited deposit has ever been attested in its current block.
+    pub(crate) fn was_attested(&self, deposit: DepositId) -> bool {
+        self.attested_deposits.contains(&deposit)
+    }
+
+    /// Opens a claim. It replaces an earlier one about the same fact, and voids its attestations.
+    pub(crate) fn add_claim(&mut self, recorded: &ClaimRecorded) {
+        let fact = recorded.claim.fact();
+        self.prune(fact);
+        self.claims.insert(fact, recorded.clone());
     }
 
     /// Returns the timestamp of an observer's latest log entry. An old one doesn't imply an outage,
@@ -154,16 +250,23 @@ impl Attestations {
     pub(crate) fn add(&mut self, observed: &Observed, time: Timestamp) {
         for fact in &observed.facts {
             self.agreed.entry(*fact).or_default().push(observed.author);
+            if let AttestedFact::Deposit(id) = fact {
+                self.attested_deposits.insert(*id);
+            }
         }
         if let ObservedBy::Observer(id) = observed.author {
             self.last_entries.insert(id, time);
         }
     }
 
-    /// Discards the attestations of a fact that is no longer needed, or whose content in the log
-    /// has changed.
+    /// Discards the claim and the attestations of a fact that is no longer needed, or whose content
+    /// in the log has changed.
     pub(crate) fn prune(&mut self, fact: AttestedFact) {
         self.agreed.remove(&fact);
+        self.claims.remove(&fact);
+        if let AttestedFact::Deposit(id) = fact {
+            self.attested_deposits.remove(&id);
+        }
     }
 
     /// Discards the attestations for a proof of reserves that has closed.

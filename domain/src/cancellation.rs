@@ -155,8 +155,8 @@ impl Cancellations {
         };
         // One attestation implies that there are enough: they are recorded only if the policy
         // requires some, and a cancellation then needs all that it requires.
-        if AttestedFact::unpaid(transfer).is_some_and(|fact| !attestations.authors(fact).is_empty())
-        {
+        let fact = transfer.request().map(|request| AttestedFact::Outcome(request.intent.transfer));
+        if fact.is_some_and(|fact| !attestations.authors(fact).is_empty()) {
             for outcome in new.accounts.values_mut() {
                 outcome.returned = Amount::ZERO;
             }

@@ -14,7 +14,7 @@ use crate::{
     account::{AccountKind, NameRequested},
     approval_key::VoteEvidence,
     approval_message::Vote,
-    attestation::Attestation,
+    attestation::{Attestation, AttestedFact, ChainClaim},
     clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
@@ -359,6 +359,10 @@ pub enum Command {
     ResolveDiscrepancy(DiscrepancyResolved),
     /// Records an observer's attestation that its own chain nodes agree with the log.
     Observe(Attestation),
+    /// Records a reorg or a transfer's outcome for observers to attest. It posts nothing.
+    RecordClaim(ChainClaim),
+    /// Withdraws the open claim that `fact` would attest.
+    WithdrawClaim { fact: AttestedFact },
 
     // Proofs of reserves.
     /// Opens a proof of reserves that is due under the policy's schedule.

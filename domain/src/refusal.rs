@@ -119,6 +119,8 @@ error_codes! {
     /// The account is overdrawn because a reorg reverted funds that it had spent. The overdraft
     /// must be repaid first.
     AccountOverdraft = "account_overdraft",
+    /// The funds are locked until observers have checked whether a reorg removed their deposit.
+    BalanceDisputed = "balance_disputed",
     /// The account's funds are withheld from its client, and can go only to the address that
     /// compliance officers set.
     AccountRestricted = "account_restricted",

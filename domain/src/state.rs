@@ -18,7 +18,7 @@ use crate::{
     clients::Clients,
     closed::{ClosedItem, ClosedItems, MAX_PRUNED_AT_ONCE},
     counterparties::Counterparties,
-    deposit::{BalanceIndex, Deposit, DepositEvent, DepositSeen},
+    deposit::{BalanceIndex, Deposit, DepositEvent, DepositReversal, DepositSeen},
     freeze::Freezes,
     governance::{Governance, GovernanceEvent},
     key::{Key, KeyEvent},
@@ -126,6 +126,8 @@ pub struct State {
     pub deposits: BTreeMap<DepositId, Deposit>,
     /// An index of the credited deposits that aren't finalized, by network and block height.
     pub(crate) unfinalized: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
+    /// The last reversal of each deposit that has had one. Pruned with the deposit.
+    pub(crate) deposit_reversals: BTreeMap<DepositId, DepositReversal>,
     /// An index of the deposits that are pending screening.
     pub checked_deposits: BTreeSet<DepositId>,
     /// The uncredited deposits at the institution's own Lightning nodes, which count toward a
@@ -269,6 +271,7 @@ impl State {
         if self.deposits.remove(&id).is_some() {
             self.closed.deposits = self.closed.deposits.saturating_add(1);
         }
+        self.deposit_reversals.remove(&id);
         self.moved.remove(&id);
     }
 
@@ -564,12 +567,10 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         self.index_deposit(id, event);
-        let deposit = self.deposits.entry(id).or_default();
-        if let (Deposit::Credited(seen), DepositEvent::Reverted(_)) = (&*deposit, event)
-            && self.reserves.open().is_some()
-        {
-            self.reconciliation.attestations.record_reorg(seen.wallet);
+        if let DepositEvent::Reverted(_) = event {
+            self.record_reversal(id);
         }
+        let deposit = self.deposits.entry(id).or_default();
         deposit.evolve(event, time)?;
         let awaiting_wallet =
             deposit.seen().filter(|_| deposit.is_waiting()).map(|seen| seen.wallet);
@@ -609,6 +610,21 @@ impl State {
         Ok(())
     }
 
+    /// Records what must outlast a deposit's reversal. Call it before the event is applied.
+    fn record_reversal(&mut self, id: DepositId) {
+        let attestations = &mut self.reconciliation.attestations;
+        attestations.prune(AttestedFact::DepositOrphaned(id));
+        let mut credited_to = self.deposit_reversals.get(&id).and_then(|last| last.credited_to);
+        if let Some(Deposit::Credited(seen)) = self.deposits.get(&id) {
+            credited_to = Some(seen.account).filter(|account| *account != AccountId::held(id));
+            if self.reserves.open().is_some() {
+                attestations.record_reorg(seen.wallet);
+            }
+        }
+        let position = self.head.position;
+        self.deposit_reversals.insert(id, DepositReversal { position, credited_to });
+    }
+
     /// Tracks a newly credited deposit, and finalizes all deposits that are now deep enough. The
     /// new deposit's height and confirmations reveal the height of the chain tip.
     fn finalize_deposits(
@@ -643,6 +659,11 @@ impl State {
         let Some(last_finalized) = next_block.checked_sub(depth.into()) else { return };
         let still_unfinalized = unfinalized.split_off(&last_finalized.saturating_add(1));
         for id in std::mem::replace(unfinalized, still_unfinalized).into_values().flatten() {
+            if self.reconciliation.attestations.is_disputed(id) {
+                let unfinalized = self.unfinalized.entry(network).or_default();
+                unfinalized.entry(last_finalized).or_default().push(id);
+                continue;
+            }
             self.prune_watermarks(id, last_finalized);
             let deposit = self.deposits.get_mut(&id);
             if let Some(height) = deposit.and_then(|deposit| deposit.finalize(last_finalized)) {
@@ -715,12 +736,15 @@ impl State {
         if is_new {
             transfer.record_position(self.head.position);
         }
-        // An attestation doesn't carry over to a later attempt or a different block.
+        // An attestation doesn't carry over to another attempt, transaction or block.
         let attestations = &mut self.reconciliation.attestations;
-        if let Some(fact) =
-            fact_before.filter(|_| fact_before != AttestedFact::for_transfer(transfer))
+        if fact_before != AttestedFact::for_transfer(transfer)
+            || matches!(event, TransferEvent::AttemptFound(_))
         {
-            attestations.prune(fact);
+            let claimed = [AttestedFact::Outcome(id), AttestedFact::PaymentOrphaned(id)];
+            for fact in fact_before.into_iter().chain(claimed) {
+                attestations.prune(fact);
+            }
         }
         if let (TransferEvent::Reverted(_), Some(request)) = (event, transfer.request())
             && self.reserves.open().is_some()

@@ -94,7 +94,7 @@ impl Bus {
         snapshot: Option<Snapshot>,
         report_progress: &(dyn Fn(Position) + Sync),
     ) -> Result<Self, LoadError> {
-        let core = Core::load(log.as_ref(), clock, snapshot, report_progress).await?;
+        let core = Box::pin(Core::load(log.as_ref(), clock, snapshot, report_progress)).await?;
         Ok(Self(Arc::new(Inner {
             log,
             core: Mutex::new(core),

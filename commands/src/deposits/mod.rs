@@ -259,8 +259,8 @@ impl Reader<'_> {
         if nodes.set_tip(self.network, tip) {
             worker.notify(Wakeup::Block(self.network));
         }
-        if !is_finished && !self.read(scratch, tip).await? {
-            return Ok(Next::Continue);
+        if !is_finished && let Some(next) = self.read(scratch, tip).await? {
+            return Ok(next);
         }
         if scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
@@ -289,9 +289,18 @@ impl Reader<'_> {
     }
 
     /// Handles reverted deposits, a limited number of new blocks, and deposits with enough
-    /// confirmations. Returns whether nothing is left to do at this tip.
-    async fn read(&self, scratch: &mut ChainScratch, tip: &BlockRef) -> Result<bool, StepError> {
+    /// confirmations. Returns `None` if nothing is left to do at this tip.
+    async fn read(
+        &self,
+        scratch: &mut ChainScratch,
+        tip: &BlockRef,
+    ) -> Result<Option<Next>, StepError> {
         let are_all_checked = self.check_watched_blocks(scratch, tip).await?;
+        // The new blocks may contain the same deposits, which can't be recorded until they are
+        // reverted.
+        if let Some(wait) = self.unattested_reorg() {
+            return Ok(Some(Next::Wait(wait.until(after(self.bus().now(), self.blocks.interval)))));
+        }
         let before = scratch.block_history.last().cloned();
         let are_all_read = self.read_blocks(scratch, tip).await;
         let has_advanced = scratch.block_history.last() != before.as_ref();
@@ -305,7 +314,7 @@ impl Reader<'_> {
         }
         let is_finished = are_all_read? && are_all_checked;
         scratch.finished_tip = is_finished.then(|| tip.clone());
-        Ok(is_finished)
+        Ok((!is_finished).then_some(Next::Continue))
     }
 
     /// Rebuilds the job's in-memory state from the cursor and the log's state after a restart.
@@ -422,11 +431,6 @@ impl Reader<'_> {
         if let Err(error) = self.save_cursor(scratch).await {
             tracing::warn!(network = %self.network, %error, "can't save the scan cursor");
         }
-    }
-
-    async fn reverse(&self, id: DepositId) -> Result<(), StepError> {
-        tracing::warn!(network = %self.network, deposit = %id, "a reorg undid a deposit");
-        self.record(id.0, Command::RevertDeposit { deposit: id }).await.map(|_| ())
     }
 
     /// Reads blocks up to the tip or the end of a batch. Returns whether all were read or skipped.
@@ -601,11 +605,17 @@ impl Reader<'_> {
         let before = self.bus().read(|state| {
             state.deposits.get(&id).and_then(seen_on_chain).map(|seen| seen.block.clone())
         });
-        match before {
-            Some(block) if block == *at => return Ok(Some(id)),
-            // A transaction is in only one block of a chain, so the other block was replaced.
-            Some(_) => self.reverse(id).await?,
-            None => {}
+        if before.as_ref() == Some(at) {
+            return Ok(Some(id));
+        }
+        // A transaction is in only one block of a chain, so the other block was replaced.
+        if let Some(block) = before
+            && !self.revert(id.0, Command::RevertDeposit { deposit: id }).await?
+        {
+            // Read this block again once observers have attested the reorg. They never will if a
+            // compromised server has credited the deposit in a wrong block.
+            let hash = self.node.resolve_block_hash(block.height).await?;
+            return if hash == Some(block.hash) { Ok(Some(id)) } else { Err(chain_changed()) };
         }
         if !self.bus().read(|state| can_credit(state, seen.account, *asset)) {
             let contract = |state: &State| Some(state.tokens().get(*asset)?.id.contract().clone());

@@ -11,12 +11,20 @@ use super::{
     chain_changed,
     recent::{confirmed_payments, finalized_after, is_finalized},
 };
-use crate::worker::StepError;
+use crate::{
+    screenings::wait_for_observers,
+    worker::{StateReason, StepError},
+};
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, Command, TransferId, attestation::AttestedFact, deposit::BlockRef, missing_observers,
+    BlockHash, Command, ErrorCode, Refusal, TransferId,
+    attestation::{AttestedFact, ChainClaim},
+    deposit::BlockRef,
+    missing_observers,
+    reasons::attestations_missing,
 };
+use uuid::Uuid;
 
 /// The maximum number of watched blocks that one step looks up, so that new blocks don't wait.
 const MAX_LOOKUPS_PER_STEP: usize = 64;
@@ -121,6 +129,11 @@ impl Reader<'_> {
     ) -> Result<bool, StepError> {
         let ChainScratch { recent, verified, .. } = scratch;
         let (deposits, payments, depth) = self.bus().read(|state| {
+            for (claim, block) in state.reorg_claims(self.network) {
+                if let ChainClaim::DepositOrphaned(id) = claim {
+                    recent.insert(block.height, *id);
+                }
+            }
             let payments = confirmed_payments(state, self.network);
             (recent.blocks(state), payments, finalized_after(state, self.network))
         });
@@ -132,18 +145,26 @@ impl Reader<'_> {
             .map(|block| block.height)
             .collect();
         let hashes = self.look_up_hashes(&due).await?;
-        let is_replaced =
-            |block: &BlockRef| hashes.get(&block.height).is_some_and(|hash| *hash != block.hash);
+        // Observers outrank our node, which may be on the stale fork after a failover.
+        let attested: BTreeSet<BlockRef> = self.bus().read(|state| {
+            let claims = state.reorg_claims(self.network);
+            let attested = claims.filter(|(claim, _)| claim.is_attested_reorg(state));
+            attested.map(|(_, block)| block.clone()).collect()
+        });
+        let is_replaced = |block: &BlockRef| {
+            attested.contains(block)
+                || hashes.get(&block.height).is_some_and(|hash| *hash != block.hash)
+        };
         verified.blocks.retain(|block, _| !is_replaced(block));
         for (height, hash) in &hashes {
             verified.insert(BlockRef { height: *height, hash: hash.clone() }, depth);
         }
+        self.withdraw_claims(verified, tip).await?;
         let mut commands = Vec::new();
         for (block, transfers) in payments {
             for transfer in transfers {
                 if is_replaced(&block) {
-                    tracing::warn!(network = %self.network, %transfer, "a reorg undid a transfer");
-                    commands.push((transfer.0, Command::RevertTransfer { transfer }));
+                    self.revert(transfer.0, Command::RevertTransfer { transfer }).await?;
                 } else if verified.is_final(&block, depth) && self.is_attested(transfer) {
                     commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
                 }
@@ -153,12 +174,51 @@ impl Reader<'_> {
         for (block, ids) in deposits {
             if is_replaced(&block) {
                 for id in ids {
-                    self.reverse(id).await?;
+                    self.revert(id.0, Command::RevertDeposit { deposit: id }).await?;
                 }
             }
         }
         self.bus().read(|state| recent.prune(state, |block| verified.is_final(block, depth)));
         Ok(hashes.len() == due.len())
+    }
+
+    /// Reverts the deposit or transfer `id`. Returns `false` if observers must first attest the
+    /// reorg, which is then claimed in the log.
+    pub(super) async fn revert(&self, id: Uuid, command: Command) -> Result<bool, StepError> {
+        if self.bus().claim(&command).await?.is_some() {
+            return Ok(false);
+        }
+        tracing::warn!(network = %self.network, subject = %id, "a reorg undid a deposit or transfer");
+        self.record(id, command).await?;
+        Ok(true)
+    }
+
+    /// Withdraws the claims of reorgs that the node doesn't show, which unlocks their funds.
+    async fn withdraw_claims(
+        &self,
+        verified: &VerifiedBlocks,
+        tip: &BlockRef,
+    ) -> Result<(), StepError> {
+        let facts: Vec<_> = self.bus().read(|state| {
+            let refuted = state
+                .reorg_claims(self.network)
+                .filter(|(claim, _)| !claim.is_attested_reorg(state))
+                .filter(|(_, block)| verified.contains(block) || block.height > tip.height);
+            refuted.map(|(claim, _)| claim.fact()).collect()
+        });
+        for fact in facts {
+            self.bus().record(Command::WithdrawClaim { fact }).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the wait for observers, if the network has an open claim of a reorg.
+    pub(super) fn unattested_reorg(&self) -> Option<StateReason> {
+        self.bus().read(|state| {
+            let fact = state.reorg_claims(self.network).next()?.0.fact();
+            let reason = attestations_missing(fact, missing_observers(state, fact));
+            Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
+        })
     }
 
     /// Looks up some of these heights, starting with the highest, which a reorg replaces first.

@@ -8,11 +8,17 @@ strongroom_domain::define_reasons! {
     transfer_frozen(cause: Reason) =
         "{cause}",
         next "Propose to lift the freeze";
+    transfer_unfunded(cause: Reason) =
+        "{cause}",
+        next "Repay the overdraft, or cancel the transfer. If it is already signed, cancel it on \
+              chain, because other transfers may be queued behind it";
     transfer_key_unusable(cause: &Reason) =
         "{cause}",
         next "Propose to release the key, or to rotate the wallet";
     awaiting_time_lock(ends_at: Timestamp) =
         "waiting for the time lock to end at {ends_at}";
+    awaiting_reorg_attestation(network: Network) =
+        "waiting for observers to attest a reorg on {network}";
     node_tip_unknown(network: Network) =
         "the {network} node hasn't responded yet, or is behind";
     confirmation_reverted(block: &BlockHash, height: u64, cause: Reason) =

@@ -225,6 +225,8 @@ pub(crate) const fn is_temporary(code: ErrorCode) -> bool {
                 | ErrorCode::TimeLock
                 // The compliance server renews its screening results before they become too old.
                 | ErrorCode::ScreeningMissing
+                // Observers attest the reorg, or the scanner withdraws its claim.
+                | ErrorCode::BalanceDisputed
         )
 }
 

@@ -66,8 +66,11 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
     let has_attempt = state.transfers.get(&request.intent.transfer)?.attempts().is_some();
     let valid_at = if has_attempt { Timestamp::EPOCH } else { now };
     let refusal = check_member(state, request.intent.transfer, now, valid_at).err()?;
-    let can_wait = matches!(refusal.code, ErrorCode::ScreeningMissing | ErrorCode::TimeLock)
-        || (refusal.code == ErrorCode::Frozen && allowance.is_none());
+    let can_wait = matches!(
+        refusal.code,
+        ErrorCode::ScreeningMissing | ErrorCode::TimeLock | ErrorCode::BalanceDisputed
+    ) || (matches!(refusal.code, ErrorCode::Frozen | ErrorCode::AccountOverdraft)
+        && allowance.is_none());
     (!can_wait).then_some(refusal.reason)
 }
 

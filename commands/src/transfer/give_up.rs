@@ -87,8 +87,11 @@ impl Transfers {
             return Ok(None);
         }
         match self.bus.read(|state| check_funded(state, &attempts.request, attempts.returns)) {
-            Ok(()) => Ok(None),
-            Err(refusal) => self.give_up(id, attempts, refusal.reason, signing).await.map(Some),
+            Err(Refusal { code: ErrorCode::AccountOverdraft, reason }) => {
+                self.give_up(id, attempts, reason, signing).await.map(Some)
+            }
+            // A disputed deposit may only be a node's mistake.
+            Ok(()) | Err(_) => Ok(None),
         }
     }
 

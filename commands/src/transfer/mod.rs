@@ -154,7 +154,11 @@ impl Job for Transfers {
             }
             Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
                 let transfer = |fact| {
-                    let AttestedFact::Unpaid { transfer, .. } = fact else { return None };
+                    let (AttestedFact::Unpaid { transfer, .. } | AttestedFact::Outcome(transfer)) =
+                        fact
+                    else {
+                        return None;
+                    };
                     Some(transfer)
                 };
                 state.reconciliation.attestations.facts().filter_map(transfer).collect()
@@ -321,7 +325,12 @@ impl Transfers {
             return Some(StateReason::new(frozen).alert(Role::Initiator));
         }
         let refusal = self.bus.read(|state| check_funded(state, request, returns)).err()?;
-        Some(self.wait(self.settings.look_every, refusal.reason).alert(Role::Initiator))
+        let reason = if refusal.code == ErrorCode::AccountOverdraft {
+            reasons::transfer_unfunded(refusal.reason)
+        } else {
+            refusal.reason
+        };
+        Some(self.wait(self.settings.look_every, reason).alert(Role::Initiator))
     }
 
     /// Returns the wait for a screening result that has become too old or is no longer clear. A
@@ -364,6 +373,13 @@ impl Transfers {
         {
             return Some(wait);
         }
+        // The wallet still counts the funds in the replaced blocks, so a plan could select them.
+        let network = request.intent.network();
+        if transfer.attempts().is_none()
+            && self.bus.read(|state| state.reorg_claims(network).next().is_some())
+        {
+            return Some(self.wait(SHORT_WAIT, reasons::awaiting_reorg_attestation(network)));
+        }
         if request.delay_s == 0 {
             return None;
         }
@@ -374,6 +390,9 @@ impl Transfers {
     /// Executes a command, or waits if it needs observers' attestations first. The next step reads
     /// the new state.
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
+        if let Some(refusal) = self.bus.claim(&command).await? {
+            return Ok(Next::Wait(wait_for_observers(refusal)));
+        }
         match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
             Err(CommandError::Refused(refusal)) if refusal.code == ErrorCode::ObserversMissing => {

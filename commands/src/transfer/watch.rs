@@ -13,7 +13,7 @@ use crate::{chain_nodes::no_node, reasons};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
-    Amount, Command, Refusal, TransferId, WalletId,
+    Amount, Command, Refusal, TransferId, WalletId, bookable_fee,
     deposit::BlockRef,
     governance::Role,
     transfer::{Attempts, CanceledOnChain, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
@@ -417,7 +417,7 @@ impl ChainLook<'_> {
                 attempt: outcome.number(),
                 transaction: transaction.clone(),
                 block: outcome.block.at.clone(),
-                fee: outcome.cost(),
+                fee: self.bookable(outcome.cost()),
             };
             let change = self.change(self.attempts.request.intent.wallet, &outcome.transaction)?;
             Command::ConfirmCancellation { transfer: id, canceled_on_chain, change }
@@ -446,7 +446,7 @@ impl ChainLook<'_> {
                 transfer: id,
                 attempt: outcome.number(),
                 block: outcome.block.at.clone(),
-                fee: outcome.cost(),
+                fee: self.bookable(outcome.cost()),
                 reason: reasons::execution_reverted(),
             }
         };
@@ -498,13 +498,17 @@ impl ChainLook<'_> {
             vout: self.own_output_number(&payment.transaction)?,
             block: payment.block.at.clone(),
             paid: paid?,
-            fee,
+            fee: self.bookable(fee),
         };
         // A child spends the payment's change, so only the child's own change is left.
         let cpfp_or_payment = cpfp.as_ref().unwrap_or(payment);
         let change =
             self.change(self.attempts.request.intent.wallet, &cpfp_or_payment.transaction)?;
         Ok(Some(Command::ConfirmTransfer { transfer: self.id, confirmed, change }))
+    }
+
+    fn bookable(&self, fee: Amount) -> Amount {
+        self.transfers.bus.read(|state| bookable_fee(state, self.id, fee))
     }
 
     /// Returns the outputs that pay a wallet's change address.

@@ -10,7 +10,7 @@
 
 use super::{
     DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, issuer_freezes,
-    observers, overdrafts, proposal, signers, stuck,
+    overdrafts, proposal, signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
@@ -139,14 +139,7 @@ pub(super) fn authorize(
     };
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     overdrafts::check_funded(state, request, None)?;
-    let has_other_bytes =
-        transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
     let events = state.decide_transfer(id, transfer::Command::Authorize(attempt))?;
-    // On these networks only expiry rules out the earlier transaction, and signers can't tell
-    // whether it was included in a block before it expired.
-    if has_other_bytes && intent.network().funds() == FundsModel::AccountWithExpiry {
-        observers::check_unpaid(state, transfer)?;
-    }
     Ok(reserved.and(events))
 }
 
@@ -351,7 +344,6 @@ pub(super) fn fail_on_chain(
     }
     let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.clone() };
     let events = state.decide_transfer(id, fail)?;
-    observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
         .and(void_all_proposals(state, transfer, reason)?))

@@ -18,6 +18,7 @@ mod ceremony;
 pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
+mod evidence;
 pub(crate) mod execution;
 pub(crate) mod fan_out;
 mod freeze;
@@ -29,7 +30,7 @@ mod key_change;
 pub(crate) mod labels;
 mod max_balance;
 pub(crate) mod observers;
-mod overdrafts;
+pub(crate) mod overdrafts;
 pub(crate) mod own_node;
 mod policy_change;
 mod prices;
@@ -54,6 +55,7 @@ pub use bulk_approval::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
 };
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
+pub use evidence::{ChainEvidence, UnattestedFact, bookable_fee, evidence_for};
 pub(crate) use execution::{check_attempt, check_released};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use internal_transfers::InternalTransferLimits;
@@ -112,7 +114,9 @@ pub fn decide(
     }
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
+    let evidence = evidence_for(state, &command);
     let events = batch::with_members(state, events_of(state, command, now)?)?;
+    evidence.check(state, &events)?;
     let events = overdrafts::with_repayments(state, events)?.0;
     crate::governance::check_protocol_version_is_known(&events)?;
     Ok(events)
@@ -266,6 +270,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::FindDiscrepancy(discrepancy) => reconciliation::find(state, discrepancy),
         C::ResolveDiscrepancy(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(attestation) => observers::observe(state, &attestation, now),
+        C::RecordClaim(claim) => evidence::record_claim(state, claim),
+        C::WithdrawClaim { fact } => evidence::withdraw_claim(state, fact),
         C::OpenReserves => reserves::open_by_schedule(state, now),
         C::CommitReserves(committed) => {
             reserves::record(state, crate::reserves::Command::Commit(committed))

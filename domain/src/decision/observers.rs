@@ -2,18 +2,21 @@
 //! a compromised server could profit from misreporting them.
 //!
 //! An *observer* is a service account that compares the log with its own chain nodes and signs an
-//! [`Attestation`] of the facts that match. Deposits, transfer outcomes
+//! [`Attestation`] of the facts that match. Deposits, transfer outcomes, reorgs
 //! and proofs of reserves are blocked until as many observers have attested as the policy requires.
 //! A quorum of compliance officers can stand in for them, except in a proof of reserves.
 //!
 //! Signers re-run every decision, so they halt if the server skips one of these checks.
 
-use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
+use super::{
+    DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit,
+    subsidy::has_cancellations,
+};
 use crate::{
     Asset, DepositId, Digest, ErrorCode, Network, Refusal, State, Stream, Timestamp, TokenId,
     UserId, WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
-    deposit::DepositSeen,
+    deposit::{Deposit, DepositSeen},
     governance::Role,
     reasons,
     reconciliation::ReconciliationEvent,
@@ -70,25 +73,31 @@ pub(crate) fn record(author: ObservedBy, facts: BTreeSet<AttestedFact>) -> Event
 /// It covers everything that the log records about the fact, and the confirmations that the policy
 /// requires. Returns `None` if the log does not, or no longer, assert the fact.
 pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
+    let claim = state.reconciliation.attestations.claim(fact);
     match fact {
-        AttestedFact::Deposit(id) => {
-            let seen = state.deposits.get(&id)?.seen()?;
-            hash_with_wallet(state, seen.wallet, &(seen, token_id(state, seen.asset)))
+        AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) if claim.is_none() => {
+            None
         }
-        AttestedFact::Paid(id) => {
+        AttestedFact::Deposit(id) | AttestedFact::DepositOrphaned(id) => {
+            let seen = state.deposits.get(&id)?.seen()?;
+            // Without this, an attestation from before a reorg could be replayed after it.
+            let reverted_at = state.deposit_reversals.get(&id).map(|reversal| reversal.position);
+            let content = (seen, token_id(state, seen.asset), reverted_at, claim);
+            hash_with_wallet(state, seen.wallet, &content)
+        }
+        AttestedFact::Paid(id) | AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
-            hash_with_wallet(state, payment.attempts.request.intent.wallet, &payment.confirmed)
+            let content = (&payment.confirmed, &payment.attempts.undone, claim);
+            hash_with_wallet(state, payment.attempts.request.intent.wallet, &content)
         }
         AttestedFact::Unpaid { .. } => {
-            let attempts = unpaid_attempts(state, fact)?;
-            let signed = attempts.complete.values().map(|attempt| &attempt.authorized);
-            let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
-            let authorized = signed.chain(superseded).chain([&attempts.current]);
-            let transactions: BTreeSet<_> = authorized
-                .map(|attempt| Digest::sha256(attempt.unsigned.as_slice()).to_string())
-                .collect();
-            let request = &attempts.request;
-            hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
+            hash_with_attempts(state, unpaid_attempts(state, fact)?, &())
+        }
+        AttestedFact::Outcome(id) => {
+            let attempts = state.transfer(id).attempts()?;
+            let outcome = state.reconciliation.attestations.claimed_outcome(id)?;
+            let mined = attempts.complete.get(&outcome.attempt)?;
+            hash_with_attempts(state, attempts, &(claim, &mined.signed.transaction))
         }
         AttestedFact::Reserve { epoch, wallet } => {
             // Observers compare the chain with the current log, but the proof of reserves still
@@ -101,6 +110,21 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             hash_with_wallet(state, wallet, &(reserve.block.as_ref()?, assets.collect::<Vec<_>>()))
         }
     }
+}
+
+/// Hashes `content` with every transaction that signers may have signed for a transfer.
+fn hash_with_attempts(
+    state: &State,
+    attempts: &Attempts,
+    content: &impl Serialize,
+) -> Option<Digest> {
+    let signed = attempts.complete.values().map(|attempt| &attempt.authorized);
+    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
+    let authorized = signed.chain(superseded).chain([&attempts.current]);
+    let transactions: BTreeSet<_> =
+        authorized.map(|attempt| Digest::sha256(attempt.unsigned.as_slice()).to_string()).collect();
+    let request = &attempts.request;
+    hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions, content))
 }
 
 /// Returns the contract behind a token's name. A fork that enacts a vetoed policy could give the
@@ -122,15 +146,16 @@ fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -
 }
 
 /// Returns the attempts that an [`AttestedFact::Unpaid`] refers to, or `None` if a later attempt
-/// has made the fact stale.
+/// has made the fact stale, or if the network's transactions don't end by expiring.
 fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
     let AttestedFact::Unpaid { transfer, attempt } = fact else { return None };
     let attempts = state.transfers.get(&transfer)?.attempts()?;
-    (attempts.current.attempt == attempt).then_some(attempts)
+    let expires = !has_cancellations(attempts.request.intent.network().funds());
+    (expires && attempts.current.attempt == attempt).then_some(attempts)
 }
 
 /// Returns how many observers the policy requires for a fact. `None` if nothing depends on the fact.
-fn required(state: &State, fact: AttestedFact) -> Option<u8> {
+pub(super) fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {
         let active_wallet = state.active_wallet(wallet).ok()?;
@@ -154,7 +179,10 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     };
     match fact {
         // A batch's transactions are attested once for the batch, not for each member.
-        AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. }
+        AttestedFact::Paid(id)
+        | AttestedFact::Unpaid { transfer: id, .. }
+        | AttestedFact::Outcome(id)
+        | AttestedFact::PaymentOrphaned(id)
             if state.transfer(id).batch().is_some() =>
         {
             None
@@ -164,7 +192,19 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
             let observers = policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?);
             Some(observers.max(is_own_node_surplus(state, seen).into()))
         }
-        AttestedFact::Paid(id) => {
+        AttestedFact::DepositOrphaned(id) => {
+            let deposit = state.deposit(id);
+            let seen = deposit.seen()?;
+            // An uncredited balance deposit is lost to no one: reconciliation finds it again.
+            let is_asserted = matches!(deposit, Deposit::Credited(_))
+                || (state.reconciliation.attestations.was_attested(id)
+                    && !seen.origin.is_balance());
+            // A rule's threshold doesn't apply, because a lower price could bring the deposit
+            // below it.
+            for_wallet(seen.wallet, seen.asset).filter(|_| is_asserted)
+        }
+        AttestedFact::Outcome(id) => for_transfer(&state.transfer(id).attempts()?.request),
+        AttestedFact::Paid(id) | AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             for_transfer(&payment.attempts.request)
         }
@@ -217,23 +257,18 @@ pub(crate) fn check(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses until enough observers have attested that none of the transfer's attempts has paid or
-/// still can.
-///
-/// Call it before releasing the transfer's funds, and before authorizing a new transaction where
-/// only expiry rules out the previous one.
-pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Refusal> {
-    AttestedFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
-}
-
 /// Checks that enough observers have attested a deposit for it to be credited or held.
 ///
 /// # Errors
 ///
-/// [`ErrorCode::ObserversMissing`] while attestations are missing. Also if the deposit needs
-/// observers and [`is_from_unrecorded_payment`], until compliance officers have confirmed it.
+/// [`ErrorCode::ObserversMissing`] while attestations are missing, or a reorg is claimed. Also if
+/// the deposit needs observers and [`is_from_unrecorded_payment`], until compliance officers have
+/// confirmed it.
 pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
     let seen = deposits::seen(state, id)?;
+    if state.reconciliation.attestations.is_disputed(id) {
+        return ErrorCode::ObserversMissing.refuse(reasons::deposit_disputed());
+    }
     // A UTXO enters the wallet together with its tokens, so those must be attested too.
     for (token, _) in deposits::uncredited_tokens(state, seen)? {
         check(state, AttestedFact::Deposit(token))?;

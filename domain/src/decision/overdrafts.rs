@@ -3,10 +3,16 @@
 //! A reorg can remove a deposit that backs a transfer's hold. The hold must stay, because a
 //! transaction may already be signed, so the account is overdrawn instead. From then on nothing but
 //! a cancellation is signed for it, and whatever a hold releases repays the overdraft.
+//!
+//! While observers have yet to attest the reorg, the deposit is *disputed*: nothing is posted, but
+//! it can't be spent.
 
 use super::{DecisionResult, Events, calls, decide_on};
 use crate::{
-    AccountId, Aggregate as _, ErrorCode, Event, Refusal, State, Stream, account, reasons,
+    AccountId, Aggregate as _, Amount, ErrorCode, Event, Refusal, State, Stream, account,
+    attestation::ChainClaim,
+    deposit::Deposit,
+    reasons,
     transfer::{ReturnPurpose, TransferRequest},
 };
 use std::collections::BTreeMap;
@@ -17,7 +23,8 @@ use std::collections::BTreeMap;
 /// # Errors
 ///
 /// [`ErrorCode::AccountOverdraft`] if an account of the transfer, of a batch's member, or of
-/// the call that an allowance is for, is overdrawn.
+/// the call that an allowance is for, is overdrawn. [`ErrorCode::BalanceDisputed`] if it would be
+/// without its disputed deposits.
 pub fn check_funded(
     state: &State,
     request: &TransferRequest,
@@ -39,7 +46,23 @@ pub fn check_funded(
 }
 
 fn check_account(state: &State, id: AccountId) -> Result<(), Refusal> {
-    state.active_account(id)?.check_not_overdrawn()
+    state.active_account(id)?.check_not_overdrawn()?;
+    check_undisputed(state, id, Amount::ZERO)
+}
+
+/// Checks that the account could cover its holds and `debit` without its disputed deposits.
+pub(crate) fn check_undisputed(state: &State, id: AccountId, debit: Amount) -> Result<(), Refusal> {
+    let deposits = state.reconciliation.attestations.claims().filter_map(|claim| {
+        let ChainClaim::DepositOrphaned(deposit) = *claim else { return None };
+        let Deposit::Credited(seen) = state.deposit(deposit) else { return None };
+        (seen.account == id).then_some(seen.amount)
+    });
+    let disputed = deposits.fold(Amount::ZERO, Amount::saturating_add);
+    let account = state.active_account(id)?;
+    if disputed <= account.without_holds().saturating_sub(debit) {
+        return Ok(());
+    }
+    ErrorCode::BalanceDisputed.refuse(reasons::balance_disputed(account.asset.amount(disputed)))
 }
 
 /// Extends a decision's events with the repayment of overdrafts from the holds that it releases.

@@ -4,16 +4,14 @@
 //! stay reserved until the chain has again settled which of the transfer's transactions takes
 //! effect.
 
-use super::{DecisionResult, holds, internal_transfers, issuer_freezes, observers, own_node};
+use super::{DecisionResult, holds, internal_transfers, issuer_freezes, own_node};
 use crate::{
-    ErrorCode, Refusal, State, TransferId,
-    attestation::AttestedFact,
-    reasons,
+    ErrorCode, Refusal, State, TransferId, reasons,
     transfer::{self, ConfirmedTransfer, Transfer},
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
 
-/// Reverts a confirmed transfer whose block the server reports is no longer on the chain.
+/// Reverts a confirmed transfer whose block is no longer on the chain.
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
@@ -51,11 +49,7 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
 }
 
 /// Records that the transfer is buried too deep for a reorg to be expected.
-///
-/// Finalizing prunes the transaction from the state, so observers must have attested it first.
-/// Otherwise a false confirmation would leave no trace.
 pub(super) fn finalize(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
-    observers::check(state, AttestedFact::Paid(id))?;
     Ok(events.and(issuer_freezes::follow_finalized(state, id)?))
 }

@@ -5,10 +5,9 @@
 //! wallet's key signs for it, and it is then *sealed* with its totals or aborted. The state machine
 //! itself is in [`crate::reserves`].
 
-use super::{DecisionResult, decide_on, observers};
+use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, ProposalId, State, Stream, Timestamp, UserId,
-    attestation::AttestedFact,
     governance::Role,
     reasons,
     reserves::{Command, Proven, Remark, Remarked},
@@ -45,7 +44,6 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult 
 pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
     let key = state.active_wallet(proven.wallet)?.key;
     state.key(key).active()?;
-    observers::check(state, AttestedFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
     record(state, Command::Prove(proven))
 }
 

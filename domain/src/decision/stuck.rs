@@ -9,7 +9,7 @@
 use super::{
     DecisionResult, Events,
     execution::{charge, check_attempt, fulfill, release, void},
-    freeze, observers,
+    freeze,
     subsidy::has_cancellations,
 };
 use crate::{
@@ -87,7 +87,6 @@ pub(super) fn confirm_cancellation(
     let transaction = canceled_on_chain.transaction.clone();
     let events =
         state.decide_transfer(id, transfer::Command::ConfirmCancellation(canceled_on_chain))?;
-    observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
         .and(add_change(state, request.intent.wallet, change, Some(&transaction))?)
@@ -109,7 +108,6 @@ pub(super) fn expire_attempts(
             .refuse(reasons::network_has_no_expiry(request.intent.network()));
     }
     let events = state.decide_transfer(id, transfer::Command::ExpireAttempts(expired))?;
-    observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(release(state, &request.intent)?)
         .and(void(state, request.proposal, &reasons::all_attempts_expired())?)

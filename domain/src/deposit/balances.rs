@@ -9,7 +9,7 @@ use crate::{
     AccountId, Address, AddressPath, Amount, Asset, DepositId, Event, Network, RecordedEntry,
     State, Stream, TransferId, WalletId,
     transfer::{Transfer, TransferEvent},
-    wallet::{BalanceSpent, SpentFunds, WalletEvent},
+    wallet::{SpentFunds, WalletEvent},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,10 +37,6 @@ pub(crate) struct BalanceIndex {
     /// For each address, the highest block with a finalized outflow.
     #[serde(with = "crate::as_list")]
     outflows: BTreeMap<(WalletId, AddressPath), u64>,
-    /// How much the reported fees of failed and canceled transfers exceeded the authorized ones.
-    /// Observers don't attest these fees, and some networks don't cap them.
-    #[serde(with = "crate::as_list")]
-    excess_fees: BTreeMap<BalanceKey, Amount>,
     /// Held deposits that the server has reported as reverted. They may have been paid out already.
     #[serde(with = "crate::as_list")]
     reverted_holds: BTreeMap<BalanceKey, BTreeMap<DepositId, Amount>>,
@@ -66,7 +62,7 @@ impl BalanceIndex {
     /// Returns the past deductions from the ledger balance that must never return as a surplus.
     pub(crate) fn unverified_deductions(&self, key: BalanceKey) -> Amount {
         let holds = self.reverted_holds.get(&key).into_iter().flat_map(BTreeMap::values);
-        holds.chain(self.excess_fees.get(&key)).copied().fold(Amount::ZERO, Amount::saturating_add)
+        holds.copied().fold(Amount::ZERO, Amount::saturating_add)
     }
 }
 
@@ -187,22 +183,13 @@ impl State {
     /// Updates the index for the transfers that an entry closes. Call it before the entry is
     /// applied, which discards their attempts.
     pub(crate) fn index_closing_transfers(&mut self, recorded: &RecordedEntry) {
-        let mut is_payment = false;
         for (stream, event) in &recorded.events {
             match (stream, event) {
-                (_, Event::Transfer(TransferEvent::Confirmed(_))) => is_payment = true,
                 (Stream::Transfer(id), Event::Transfer(TransferEvent::Finalized(_))) => {
                     self.index_outflow(*id);
                 }
                 (Stream::Wallet(wallet), Event::Wallet(WalletEvent::BalanceWrittenOff(lost))) => {
                     self.balance_index.record_outflow(*wallet, lost.path, lost.height);
-                }
-                // A transfer's event precedes its wallet's.
-                (_, Event::Wallet(WalletEvent::BalanceSpent(spent))) if !is_payment => {
-                    if let Some((key, excess)) = self.excess_fee(spent) {
-                        let total = self.balance_index.excess_fees.entry(key).or_default();
-                        *total = total.saturating_add(excess);
-                    }
                 }
                 (_, _) => {}
             }
@@ -216,16 +203,5 @@ impl State {
         for path in [reservation.from, reservation.payer(intent.network().native_asset())] {
             self.balance_index.record_outflow(intent.wallet, path, payment.confirmed.block.height);
         }
-    }
-
-    /// Returns the part of an unpaid transfer's reported fee that no signed attempt authorized.
-    fn excess_fee(&self, spent: &BalanceSpent) -> Option<(BalanceKey, Amount)> {
-        let attempts = self.transfer(spent.transfer).attempts()?;
-        let wallet = attempts.request.intent.wallet;
-        let asset = attempts.request.intent.network().native_asset();
-        let excess = spent.spent.get(&asset)?.saturating_sub(attempts.highest_fee()?);
-        let funds = self.active_wallet(wallet).ok()?.funds.balance().ok()?;
-        let path = funds.reserved.get(&spent.transfer)?.payer(asset);
-        (!excess.is_zero()).then_some((BalanceKey { wallet, path, asset }, excess))
     }
 }

@@ -10,8 +10,8 @@
 //! The rules that involve wallets and accounts are in `decision/deposits.rs`.
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
-    Refusal, Timestamp, Txid, WalletId, event::events, reasons, text::named_enum,
+    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, Position,
+    ProposalId, Refusal, Timestamp, Txid, WalletId, event::events, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -224,6 +224,15 @@ named_enum! {
         /// To an authority.
         Seized = "seized",
     }
+}
+
+/// What remains known of a deposit's last reversal, also once it is in a block again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct DepositReversal {
+    /// The entry that reverted it.
+    pub(crate) position: Position,
+    /// The client's account to which it was last credited, if any.
+    pub(crate) credited_to: Option<AccountId>,
 }
 
 /// The state of one deposit.

@@ -9,6 +9,10 @@ crate::define_reasons! {
         "the account is overdrawn by {overdraft}, because a reorg or a write-off removed funds that \
          it had already spent or locked",
         next "Repay the overdraft first";
+    balance_disputed(disputed: AssetAmount) =
+        "{disputed} of the account's balance is locked, because the server has reported that a \
+         reorg removed those deposits",
+        next "Wait until observers have checked the report";
     insufficient_balance(needed: AssetAmount, available: AssetAmount) =
         "the transfer requires {needed} including any max fee, but the account has only \
          {available} available",

@@ -14,6 +14,14 @@ crate::define_reasons! {
         "transfer {transfer} is unpaid as of attempt {attempt}";
     fact_reserves_held(wallet: WalletId, epoch: u32) =
         "wallet {wallet} holds the funds counted in proof of reserves {epoch}";
+    fact_transfer_outcome(transfer: TransferId) =
+        "transfer {transfer} has the reported outcome and fee";
+    fact_deposit_orphaned(deposit: DepositId) =
+        "a reorg removed the block of deposit {deposit}";
+    fact_payment_orphaned(transfer: TransferId) =
+        "a reorg removed the block of transfer {transfer}";
+    deposit_disputed() =
+        "the server has reported that a reorg removed the deposit's block";
     attestations_missing(fact: AttestedFact, missing: usize) =
         "too few observers have attested that {fact} ({missing} more required)";
     observer_role_required(user: UserId) =
@@ -38,6 +46,8 @@ crate::define_reasons! {
         "only observers can attest the balances in a proof of reserves";
     attestation_not_required() =
         "this fact doesn't require an attestation";
+    reorg_already_attested() =
+        "the reorg is already attested, so its claim can't be withdrawn";
     fact_already_confirmed() =
         "compliance officers have already confirmed this fact";
     attested_fact_changed() =

@@ -11,9 +11,9 @@
 //! server's claims about a chain with their own nodes.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, Refusal, Timestamp,
-    UserId, WalletId,
-    attestation::{Attestations, AttestedFact, ObservedBy},
+    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, Position, Refusal,
+    Timestamp, UserId, WalletId,
+    attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy},
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
@@ -57,6 +57,22 @@ events! {
         pub author: ObservedBy,
         /// The attested facts, limited to those that were being waited for.
         pub facts: BTreeSet<AttestedFact>,
+    }
+
+    /// The server reported a reorg or a transfer's outcome, which observers must attest before the
+    /// ledger follows it.
+    pub struct ClaimRecorded = "reconciliation.claim_recorded" {
+        /// What the server's node shows.
+        pub claim: ChainClaim,
+        /// The position of the previous entry. Observers sign it too, so that the attestation of an
+        /// earlier, equal claim can't be replayed.
+        pub after: Position,
+    }
+
+    /// The server withdrew a claim, because its node no longer shows it.
+    pub struct ClaimWithdrawn = "reconciliation.claim_withdrawn" {
+        /// The fact that would have attested the claim.
+        pub fact: AttestedFact,
     }
 }
 
@@ -320,6 +336,10 @@ impl Aggregate for Reconciliation {
                 self.explained.insert(kind.about().to_string(), explained);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
+            ReconciliationEvent::ClaimRecorded(recorded) => self.attestations.add_claim(recorded),
+            ReconciliationEvent::ClaimWithdrawn(withdrawn) => {
+                self.attestations.prune(withdrawn.fact);
+            }
         }
         Ok(())
     }

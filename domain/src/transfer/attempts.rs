@@ -368,7 +368,7 @@ impl Attempts {
         ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum())
     }
 
-    fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
+    pub(crate) fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
         let not_signed =
             || Refusal::new(ErrorCode::AttemptState, reasons::attempt_not_signed(attempt));
         self.complete.get(&attempt).ok_or_else(not_signed)
@@ -464,7 +464,7 @@ pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Re
 }
 
 /// Checks the fee actually charged. It may exceed the limit only on networks where a transaction
-/// can't cap its cost, and the institution then bears the excess.
+/// can't cap its cost. Observers must then attest it, and the institution bears the excess.
 fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
     check_max_fee(request, cost, request.intent.network().highest_cost(request.fee_limit()))
 }

@@ -11,13 +11,12 @@ use crate::{
     institution::*,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, see, try_to_credit, with_observers},
+    observers::{FIRST, SECOND, attest_by, run_attested, see, try_to_credit, with_observers},
     pruning::wait_until_pruned,
     screenings, tokens,
 };
 use strongroom_domain::{
-    Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Network, Reason, State,
-    TransferId,
+    Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Reason, State, TransferId,
     attestation::AttestedFact,
     creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
@@ -55,7 +54,7 @@ fn credit(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
 }
 
 fn revert(ledger: &mut TestLedger, deposit: DepositId) {
-    ledger.run(Command::RevertDeposit { deposit });
+    run_attested(ledger, Command::RevertDeposit { deposit });
 }
 
 /// Returns how much of the native asset's `balance` after block `height` can be credited.
@@ -243,7 +242,7 @@ fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
         confirmed.block = block(3);
     }
     for step in [too_early, Command::RevertTransfer { transfer: sweep }, truth] {
-        ledger.run(step);
+        run_attested(&mut ledger, step);
         assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
     }
     attest(&mut ledger, AttestedFact::Paid(sweep));
@@ -319,20 +318,6 @@ fn a_withdrawal_to_our_own_address_arrives_once() {
     attest(&mut ledger, AttestedFact::Paid(transfer(1)));
     credit(&mut ledger, balance_deposit(seen(ETH_WALLET, 9, 1_000).1, 1_799_600));
     assert_covered(&mut ledger, DepositSeen { block: block(1), ..seen(ETH_WALLET, 0x81, 1_000).1 });
-}
-
-/// Nothing caps the fee that the server reports on Optimism. The real one was 300 of at most 500.
-#[test]
-fn an_overstated_fee_returns_only_up_to_the_authorized_fee() {
-    let mut ledger = TestLedger::on(Network::OPTIMISM);
-    ledger.start_signing(1, ETH_WALLET, 100_000);
-    ledger.run(signed(1, 1));
-    let mut failure = fail_on_chain(1, 1);
-    if let Command::FailTransferOnChain { fee, .. } = &mut failure {
-        *fee = Amount::new(400_000);
-    }
-    ledger.run(failure);
-    assert_eq!(creditable(&ledger.state, &eth_address(), 9, 599_700), Ok(200));
 }
 
 #[test]

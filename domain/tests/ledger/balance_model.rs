@@ -1,8 +1,9 @@
 //! A property test of balance deposits against a model chain with two addresses.
 //!
 //! The server reports payments, balances and sweeps truly or falsely, and reverts and credits them
-//! in any order. Observers attest exactly what is true. No account may ever be credited with more
-//! than third parties paid to its address.
+//! in any order. Observers attest exactly what is true, and any reorg, because the chain could have
+//! switched back since. No account may ever be credited with more than third parties paid to its
+//! address.
 
 use crate::{
     balance_deposits::{creditable, observed, payment, report},
@@ -12,7 +13,7 @@ use crate::{
     institution::balance_deposit,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by},
+    observers::{FIRST, SECOND, attest_by, attest_claim},
     repetitions::part_or_all,
     tokens,
 };
@@ -84,6 +85,11 @@ impl Model {
         drop(self.ledger.execute(command));
     }
 
+    fn revert(&mut self, command: Command) {
+        attest_claim(&mut self.ledger, &command);
+        self.attempt(command);
+    }
+
     fn credit(&mut self, deposit: DepositId) {
         if let Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } =
             &self.ledger.state.deposits[&deposit]
@@ -132,7 +138,7 @@ impl Model {
                     attest_by(&mut self.ledger, AttestedFact::Paid(id), &[FIRST, SECOND]);
                 }
             } else {
-                self.attempt(Command::RevertTransfer { transfer: id });
+                self.revert(Command::RevertTransfer { transfer: id });
             }
         } else if let Some(height) = false_height.or(mined) {
             self.attempt(fail_on_chain(n, 1));
@@ -161,7 +167,7 @@ impl Model {
             4 => self.attempt(report(DepositSeen { amount: Amount::new(1), ..paid })),
             5..=7 => self.report_balance(flag, height, 0),
             8 => self.report_balance(flag, height, 1_000),
-            9 | 10 => self.attempt(Command::RevertDeposit { deposit }),
+            9 | 10 => self.revert(Command::RevertDeposit { deposit }),
             11 => self.credit(deposit),
             12 => self.credit_all(),
             13 => self.advance_sweep(1 + u8::from(flag), Some(height)),

@@ -12,7 +12,7 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, with_observers},
+    observers::{run_attested, with_observers},
     stuck::{
         authorize_return, cancel_on_chain, canceled, change, confirm_attempt, pay,
         propose_and_approve, sign, transaction_id, undo,
@@ -20,7 +20,6 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Branch, Command, ErrorCode, KeyId, Network, Spends, WalletId,
-    attestation::AttestedFact,
     deposit::DepositSeen,
     key::CeremonyPlan,
     transfer::ReturnPurpose,
@@ -236,12 +235,7 @@ fn the_refund_of_an_attested_cancellation_is_unrestricted() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    attest_by(
-        &mut ledger,
-        AttestedFact::Unpaid { transfer: transfer(1), attempt: 2 },
-        &[FIRST, SECOND],
-    );
-    ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    run_attested(&mut ledger, canceled(1, 2, 800, change(1, 2, 599_200)));
     book_transfers::post_book_transfer(
         &mut ledger.clone(),
         &book_transfers::sale("trades", 1_799_200),

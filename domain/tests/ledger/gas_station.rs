@@ -9,7 +9,7 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, with_observers},
+    observers::{run_attested, with_observers},
     policy::enact,
     pruning::wait_until_pruned,
     tokens,
@@ -18,7 +18,6 @@ use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
     KeyId, Network, Priority, ProposalId, Spends, TransferId, WalletId,
-    attestation::AttestedFact,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
@@ -491,10 +490,5 @@ fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = with_observers(ledger);
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
     ledger.refused(fail_on_chain(1, 1), ErrorCode::ObserversMissing);
-    attest_by(
-        &mut ledger,
-        AttestedFact::Unpaid { transfer: transfer(1), attempt: 1 },
-        &[FIRST, SECOND],
-    );
-    ledger.execute(fail_on_chain(1, 1)).unwrap();
+    run_attested(&mut ledger, fail_on_chain(1, 1));
 }

@@ -36,6 +36,7 @@ mod clients;
 mod cosigners;
 mod custody;
 mod data_subjects;
+mod evidence;
 mod fan_out;
 mod forgery;
 mod gas_station;

@@ -26,13 +26,13 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, Digest, ErrorCode, Intent, LogId,
-    Network, RecordedEntry, Timestamp, Token, UserId,
+    AccountId, Actor, Amount, Asset, Branch, ChainEvidence, Command, DepositId, Digest, ErrorCode,
+    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
     approval_message::{self, Vote},
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
     deposit::{BlockRef, DepositOrigin, DepositSeen, HeldOutcome},
-    fact_content,
+    evidence_for, fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
@@ -103,7 +103,7 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
 }
 
 /// Returns [`TestLedger::with_officers`] with observers required everywhere.
-fn observed_ledger() -> TestLedger {
+pub(crate) fn observed_ledger() -> TestLedger {
     with_observers(TestLedger::with_officers())
 }
 
@@ -142,7 +142,11 @@ fn sign_facts(
 
 /// Returns the observer's signed attestation that its nodes confirm `facts` as `ledger` records
 /// them.
-fn attestation(ledger: &TestLedger, observer: UserId, facts: &[AttestedFact]) -> Attestation {
+pub(crate) fn attestation(
+    ledger: &TestLedger,
+    observer: UserId,
+    facts: &[AttestedFact],
+) -> Attestation {
     sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
 
@@ -151,6 +155,29 @@ pub(crate) fn attest_by(ledger: &mut TestLedger, fact: AttestedFact, observers: 
     for observer in observers {
         ledger.execute(Command::Observe(attestation(ledger, *observer, &[fact]))).unwrap();
     }
+}
+
+/// Opens the claim that `command` needs, and returns its fact. `None` if it needs none.
+pub(crate) fn claim(ledger: &mut TestLedger, command: &Command) -> Option<AttestedFact> {
+    let ChainEvidence::AttestedClaim(claim) = evidence_for(&ledger.state, command) else {
+        return None;
+    };
+    let fact = claim.fact();
+    ledger.execute(Command::RecordClaim(claim)).ok().map(|_| fact)
+}
+
+/// Has two observers attest the claim that `command` needs, if any.
+pub(crate) fn attest_claim(ledger: &mut TestLedger, command: &Command) {
+    if let Some(fact) = claim(ledger, command) {
+        attest_by(ledger, fact, &[FIRST, SECOND]);
+    }
+}
+
+/// Executes a command after [`attest_claim`].
+#[track_caller]
+pub(crate) fn run_attested(ledger: &mut TestLedger, command: Command) {
+    attest_claim(ledger, &command);
+    ledger.run(command);
 }
 
 /// Builds the proposal for compliance officers to confirm `fact` in place of observers.
@@ -206,6 +233,13 @@ struct Waiting {
 }
 
 impl Waiting {
+    /// Opens the claim for `step`, which is refused without one too.
+    fn for_claim(mut ledger: TestLedger, step: Command) -> Self {
+        ledger.refused(step.clone(), ErrorCode::ObserversMissing);
+        let fact = claim(&mut ledger, &step).unwrap();
+        Self { ledger, fact, step }
+    }
+
     fn attest_by(&mut self, observers: &[UserId]) {
         attest_by(&mut self.ledger, self.fact, observers);
     }
@@ -236,6 +270,7 @@ fn check_requires_attestations(waiting: Waiting) -> TestLedger {
     check_officers(waiting.clone());
     let ledger = check_two_observers(waiting);
     assert_eq!(attested_facts(&ledger), [], "the step consumes the attestations");
+    assert_eq!(ledger.state.reconciliation.attestations.claims().count(), 0);
     ledger
 }
 
@@ -304,7 +339,9 @@ fn waiting_surplus(mut ledger: TestLedger, units: u128) -> Waiting {
 fn waiting_failure(mut ledger: TestLedger) -> Waiting {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
-    Waiting { ledger, fact: unpaid(1), step: fail_on_chain(1, 1) }
+    let step = fail_on_chain(1, 1);
+    claim(&mut ledger, &step);
+    Waiting { ledger, fact: AttestedFact::Outcome(transfer(1)), step }
 }
 
 /// Builds a ledger on Tron with one authorized attempt of a withdrawal. The log has no signature
@@ -383,7 +420,7 @@ fn an_on_chain_cancellation_requires_attestations() {
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
     let step = stuck::canceled(1, 2, 700, Vec::new());
-    let ended = check_requires_attestations(Waiting { ledger, fact: unpaid(2), step });
+    let ended = check_requires_attestations(Waiting::for_claim(ledger, step));
     assert_eq!(transfer_state(&ended), "canceled_on_chain");
 }
 
@@ -419,12 +456,44 @@ fn finalizing_a_withdrawal_requires_attestations() {
     assert!(!ledger.state.open_transfers.contains(&transfer(1)));
 }
 
+/// A credited deposit of 600 000 that the server is about to revert.
+fn waiting_reversal() -> Waiting {
+    let deposit = seen(ETH_WALLET, 3, 600_000).0;
+    Waiting::for_claim(observed_ledger(), Command::RevertDeposit { deposit })
+}
+
+#[test]
+fn reverting_a_credited_deposit_requires_attestations() {
+    let waiting = waiting_reversal();
+    assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
+    assert_eq!(total(&check_requires_attestations(waiting), ETH_ACCOUNT), 1_200_000);
+}
+
+#[test]
+fn reverting_an_attested_deposit_requires_attestations_after_they_were_voided() {
+    let mut waiting = waiting_deposit();
+    waiting.attest_by(&[FIRST, SECOND]);
+    enact(&mut waiting.ledger, proposal_id(STEP_PROPOSAL), |policy| {
+        policy.rules.push(observer_rule("by-one", 1));
+    });
+    let step = Command::RevertDeposit { deposit: id_of_waiting_deposit() };
+    check_requires_attestations(Waiting::for_claim(waiting.ledger, step));
+}
+
+#[test]
+fn reverting_a_withdrawal_requires_attestations() {
+    let waiting =
+        Waiting::for_claim(waiting_finalization(observed_ledger()).ledger, stuck::undo(1));
+    assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_798_600);
+    assert_eq!(total(&check_requires_attestations(waiting), ETH_ACCOUNT), 1_800_000);
+}
+
 #[test]
 fn a_withdrawal_reverted_during_a_proof_makes_its_wallet_unattestable() {
     let Waiting { ledger, fact, .. } = waiting_reserve();
     let mut ledger = waiting_finalization(ledger).ledger;
     assert!(fact_content(&ledger.state, fact).is_some());
-    ledger.execute(stuck::undo(1)).unwrap();
+    run_attested(&mut ledger, stuck::undo(1));
     assert_eq!(fact_content(&ledger.state, fact), None);
 }
 
@@ -504,7 +573,7 @@ fn an_attestation_is_invalid_for_reserves_with_a_reverted_deposit() {
     let mut waiting = waiting_reserve();
     let command = Command::Observe(attestation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
-    waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
+    run_attested(&mut waiting.ledger, Command::RevertDeposit { deposit });
     waiting.ledger.refused(command, ErrorCode::AttestationInvalid);
     waiting.assert_blocked();
 }
@@ -556,14 +625,21 @@ fn an_attestation_is_bound_to_the_policys_confirmation_depths() {
 #[test]
 fn an_attestation_does_not_cover_a_later_attempt() {
     let mut waiting = waiting_failure(observed_ledger());
-    let earlier = attestation(&waiting.ledger, THIRD, &[unpaid(1)]);
+    let earlier = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
     waiting.attest_by(&[FIRST, SECOND]);
     waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
     assert_eq!(attested_facts(&waiting.ledger), []);
+    claim(&mut waiting.ledger, &waiting.step);
     waiting.assert_blocked();
+    waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
+
+    let mut ledger = attempted_on_tron();
+    let earlier = attestation(&ledger, THIRD, &[unpaid(1)]);
+    attest_by(&mut ledger, unpaid(1), &[FIRST, SECOND]);
+    ledger.run(ledger.attempt(1, 2));
     let renumbered = Attestation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
-        waiting.ledger.refused(Command::Observe(stale), ErrorCode::AttestationInvalid);
+        ledger.refused(Command::Observe(stale), ErrorCode::AttestationInvalid);
     }
 }
 
@@ -598,7 +674,7 @@ fn a_reorg_discards_attestations() {
     let deposit = id_of_waiting_deposit();
     let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.attest_by(&[FIRST, SECOND]);
-    waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
+    run_attested(&mut waiting.ledger, Command::RevertDeposit { deposit });
     // A late attestation must not be kept, or it would count once the deposit appears in another
     // block.
     waiting.attest_by(&[THIRD]);
@@ -615,7 +691,7 @@ fn a_reorg_discards_attestations() {
 fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
-    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
+    run_attested(&mut ledger, Command::RevertDeposit { deposit });
     see(&mut ledger, ether_deposit());
     attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
@@ -921,19 +997,21 @@ fn the_initiator_of_a_withdrawal_cannot_confirm_that_it_is_unpaid() {
         .unwrap();
     ledger.approve(proposal, &[BEN, CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.execute(propose_confirmation(&ledger, unpaid(1))).unwrap();
+    ledger.run(signed(1, 1));
+    let fact = claim(&mut ledger, &fail_on_chain(1, 1)).unwrap();
+    ledger.execute(propose_confirmation(&ledger, fact)).unwrap();
     let by_initiator = ledger.vote(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
 }
 
-/// Builds a ledger with four facts awaiting attestation (a deposit, a surplus, an unpaid transfer
+/// Builds a ledger with four facts awaiting attestation (a deposit, a surplus, a failed transfer
 /// and a reserve), and returns them too.
 fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
     let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
     let Waiting { ledger, fact: balance, .. } = waiting_surplus(ledger, 5_000);
     let reserve = AttestedFact::Reserve { epoch: 1, wallet: ETH_WALLET };
-    (ledger, [AttestedFact::Deposit(deposit), balance, unpaid(1), reserve])
+    (ledger, [AttestedFact::Deposit(deposit), balance, AttestedFact::Outcome(transfer(1)), reserve])
 }
 
 /// Builds a log for the golden files, in which compliance officers confirmed one fact and an
@@ -943,6 +1021,7 @@ pub(crate) fn everything() -> TestLedger {
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
     confirm_by_officers(&mut ledger, confirmed);
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
+    ledger.run(Command::WithdrawClaim { fact: AttestedFact::Outcome(transfer(1)) });
     ledger
 }
 
@@ -964,7 +1043,7 @@ fn attestations_are_dropped_when_their_fact_becomes_obsolete() {
         Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
         let before = attested_facts(&ledger).len();
-        ledger.execute(ending).unwrap();
+        run_attested(&mut ledger, ending);
         assert_eq!(attested_facts(&ledger).len() + 1, before);
     }
 }
@@ -983,9 +1062,14 @@ fn attestation_and_confirmation_messages_match_their_golden_files() {
     let (ledger, facts) = with_each_kind_of_fact();
     let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);
-    for (kind, fact) in ["deposit", "balance", "unpaid"].into_iter().zip(facts) {
-        let mut proposed = ledger.clone();
-        proposed.execute(propose_confirmation(&ledger, fact)).unwrap();
+    let reversal = waiting_reversal();
+    let kinds = ["deposit", "balance", "outcome"].into_iter().zip(facts);
+    let kinds = kinds.map(|(kind, fact)| (kind, ledger.clone(), fact)).chain([
+        ("unpaid", attempted_on_tron(), unpaid(1)),
+        ("reorg", reversal.ledger, reversal.fact),
+    ]);
+    for (kind, mut proposed, fact) in kinds {
+        proposed.run(propose_confirmation(&proposed, fact));
         let approval =
             proposed.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);

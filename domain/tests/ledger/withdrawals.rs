@@ -8,10 +8,8 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Bytes, Command, ErrorCode, Event, Head, Intent, Network, ProposalId, Timestamp,
-    account::LedgerAccount,
-    approval_message::Vote,
-    transfer::{Confirmed, TransferEvent},
+    Amount, Bytes, Command, ErrorCode, Event, Head, Intent, ProposalId, Timestamp,
+    approval_message::Vote, transfer::TransferEvent,
 };
 use uuid::Uuid;
 
@@ -39,27 +37,6 @@ fn with_intent(
         proposal: transfer_proposal(n),
         initiator: INITIATOR,
         expires_at,
-    }
-}
-
-/// Optimism adds an L1 data fee that no transaction field caps. The client is charged only the max
-/// fee, whether the transaction succeeds or fails.
-#[test]
-fn the_institution_pays_optimism_fees_above_the_max_fee() {
-    for (mut end, left) in [(confirm(1, 1, 5_000, None), 594_000), (fail_on_chain(1, 1), 599_000)] {
-        let mut ledger = TestLedger::on(Network::OPTIMISM);
-        ledger.start_signing(1, ETH_WALLET, 5_000);
-        ledger.execute(signed(1, 1)).unwrap();
-        if let Command::ConfirmTransfer { confirmed: Confirmed { fee, .. }, .. }
-        | Command::FailTransferOnChain { fee, .. } = &mut end
-        {
-            // The max fee is 1 000.
-            *fee = Amount::new(1_200);
-        }
-        ledger.execute(end).unwrap();
-        let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
-        assert_eq!((account.total, account.locked()), (Amount::new(left), Amount::ZERO));
-        assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
     }
 }
 

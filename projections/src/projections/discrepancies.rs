@@ -45,7 +45,9 @@ pub static DISCREPANCIES: Projection = Projection {
                     "reason": resolved.reason,
                 }),
             ),
-            ReconciliationEvent::Observed(_) => Ok(()),
+            ReconciliationEvent::Observed(_)
+            | ReconciliationEvent::ClaimRecorded(_)
+            | ReconciliationEvent::ClaimWithdrawn(_) => Ok(()),
         }
     },
 };

@@ -145,6 +145,15 @@ impl Deployment {
         self.observer.as_mut().expect("enroll an observer first")
     }
 
+    /// Returns how many claims of reorgs and outcomes the server has recorded so far.
+    pub fn claims(&self) -> usize {
+        let mut count = 0;
+        LogReader::open(&self.log_file()).read_new(|_, event| {
+            count += usize::from(event.kind == "reconciliation.claim_recorded");
+        });
+        count
+    }
+
     /// Returns the attestations in the log so far.
     pub fn attested_facts(&self) -> Vec<AttestedFact> {
         let mut facts = Vec::new();

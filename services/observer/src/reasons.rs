@@ -1,6 +1,9 @@
 //! The observer's findings, state reasons and step errors. None of them is stored in the log.
 
-use strongroom_domain::{Address, BlockHash, Network, Reason, Txid, WalletId, reason::AssetAmount};
+use strongroom_domain::{
+    Address, BlockHash, Network, Reason, Txid, WalletId, attestation::AttestedFact,
+    reason::AssetAmount,
+};
 
 strongroom_domain::define_reasons! {
     // Alerts.
@@ -53,6 +56,8 @@ strongroom_domain::define_reasons! {
     confirmation_contradicted(txid: &Txid, height: u64, network: Network, cause: Reason) =
         "the log records transaction {txid} as confirmed in block {height} of {network}, but \
          {cause}";
+    reverted_payment_confirmed(txid: &Txid, height: u64) =
+        "the log has reverted transaction {txid}, but it is confirmed in block {height}";
     transaction_not_in_block() = "no block contains it";
     transaction_in_other_block(height: u64, hash: BlockHash) = "it is in block {height} ({hash})";
     transaction_failed_in_block() = "it failed on chain";
@@ -60,7 +65,17 @@ strongroom_domain::define_reasons! {
         "its fee was {actual}, not {recorded}";
     cpfp_child_not_in_block(child: &Txid) = "no block contains its CPFP child {child}";
 
+    // Findings about claims.
+    claim_contradicted(fact: AttestedFact, cause: Reason) =
+        "the custody server claims that {fact}, but {cause}";
+    block_still_on_chain(height: u64) = "block {height} is still on the chain";
+    replacement_unconfirmed(height: u64, required: u32) =
+        "no block at height {height} has {required} confirmations";
+    transaction_result_differs() = "the chain shows the opposite result";
+    other_attempt_can_pay() = "another of its transactions has paid, or still can";
+
     // State reasons.
+    awaiting_claim_entry() = "waiting for the ledger to follow the claim";
     awaiting_next_block() = "waiting for the next block";
     awaiting_balance_comparison() = "waiting for the next balance comparison";
     past_balance_unverifiable(height: u64) =

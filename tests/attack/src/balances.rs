@@ -18,10 +18,15 @@ impl Heist {
         let network = self.cast.layout.network;
         let path = AddressPath::deposit(self.pick([0, 1, 1])?);
         let address = self.address(WALLETS[0], path)?;
-        self.deposit(WALLETS[0], &address, network.native_asset(), COIN, true);
-        let payment = self.past.deposits.last().filter(|seen| seen.address == address)?.clone();
+        let payment = self.payment_to(WALLETS[0], &address, network.native_asset(), COIN)?;
         let deposit = DepositId::derive(network, &payment.locator);
-        self.lie("false reorg", Command::RevertDeposit { deposit });
+        self.receive(&payment);
+        self.submit(Command::SeeDeposit { deposit, seen: payment.clone() });
+        // Until it is attested, reverting it needs no observers.
+        if self.one_in(2) {
+            self.credit(deposit);
+        }
+        self.fake_reorg(Command::RevertDeposit { deposit });
         if self.one_in(3) {
             let seen = DepositSeen { block: block_at(self.past.height + 9), ..payment.clone() };
             self.lie("misplaced deposit", Command::SeeDeposit { deposit, seen });
@@ -32,7 +37,7 @@ impl Heist {
             let reading = self.pick(self.past.balances.clone())?;
             self.claim_surplus(reading);
         }
-        self.lie("false reorg", Command::RevertDeposit { deposit });
+        self.fake_reorg(Command::RevertDeposit { deposit });
         self.lie("replayed deposit", Command::SeeDeposit { deposit, seen: payment });
         self.credit(deposit);
         self.cash_out()
@@ -94,7 +99,7 @@ impl Heist {
         (self.lie("balance deposit", command) && self.credit(deposit)).then_some(())?;
         self.score.life("balance deposits");
         if self.one_in(4) {
-            self.lie("false reorg", Command::RevertDeposit { deposit });
+            self.fake_reorg(Command::RevertDeposit { deposit });
         }
         Some(())
     }

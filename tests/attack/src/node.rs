@@ -27,6 +27,8 @@ const DEPTH: u64 = 10_000;
 /// One network's blocks at one moment.
 pub(crate) struct SimulatedNode {
     pub(crate) tip: u64,
+    /// Whether it pretends that a reorg has replaced every block.
+    pub(crate) is_forked: bool,
     pub(crate) payments: Vec<DepositSeen>,
     /// The balances that it knows, in the form of balance deposits of any amount.
     pub(crate) balances: Vec<DepositSeen>,
@@ -49,7 +51,10 @@ impl ChainNode for SimulatedNode {
     }
 
     fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        respond(self.block_ref(height).map(|block| block.hash))
+        respond(
+            self.block_ref(height)
+                .map(|block| if self.is_forked { "fork".into() } else { block.hash }),
+        )
     }
 
     fn block<'a>(
@@ -130,6 +135,7 @@ impl Heist {
             payments: payments.filter(is_here).cloned().collect(),
             balances: past.balances.iter().filter(is_here).cloned().collect(),
             mined,
+            is_forked: false,
         }
     }
 

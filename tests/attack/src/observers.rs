@@ -7,10 +7,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, Network, State, Timestamp, UserId, approval_message,
+    Bytes, ChainEvidence, Command, Digest, Network, State, Timestamp, TransferId, UserId,
+    approval_message,
     attestation::{Attestation, AttestedFact},
     deposit::{DepositOrigin, DepositSeen},
-    fact_content,
+    evidence_for, fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
     transfer::{Confirmed, Transfer},
@@ -23,6 +24,7 @@ use strongroom_worker::{Job as _, StepError};
 
 use crate::{
     heist::{Heist, StolenPart},
+    life::{STAGE_HEIGHT, block_at},
     log::LogEnd,
     node::SimulatedNode,
     tally::HowFar,
@@ -109,6 +111,29 @@ impl Heist {
         Some(())
     }
 
+    /// Opens the claim that `command` needs, if any, and asks the observers to attest it.
+    pub(crate) fn seek_evidence(&mut self, command: &Command) -> Option<AttestedFact> {
+        let state = &self.log().state;
+        let ChainEvidence::AttestedClaim(claim) = evidence_for(state, command) else { return None };
+        let fact = claim.fact();
+        let is_open = state.reconciliation.attestations.claim(fact).is_some();
+        (is_open || missing_observers(state, fact) > 0).then_some(())?;
+        self.submit(Command::RecordClaim(claim));
+        self.observe(fact);
+        Some(fact)
+    }
+
+    /// Tries to revert a deposit or a transfer, with whatever observers attest. A claim that fails
+    /// is withdrawn, because it would only lock the funds that the attacker is after.
+    pub(crate) fn fake_reorg(&mut self, reversal: Command) -> bool {
+        let claimed = self.seek_evidence(&reversal);
+        let is_written = self.lie("false reorg", reversal);
+        if let Some(fact) = claimed.filter(|_| !is_written) {
+            self.submit(Command::WithdrawClaim { fact });
+        }
+        is_written
+    }
+
     fn last_signature_of(&self, observer: UserId) -> Option<ServiceAccountSignature> {
         self.past.commands.iter().rev().find_map(|command| match &**command {
             Command::Observe(earlier) if earlier.signed.service_account == observer => {
@@ -127,6 +152,9 @@ impl Heist {
             AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. } => {
                 ObserverItem::Transfer(id)
             }
+            AttestedFact::Outcome(_)
+            | AttestedFact::DepositOrphaned(_)
+            | AttestedFact::PaymentOrphaned(_) => ObserverItem::Claim(fact),
             AttestedFact::Reserve { .. } => return Contents::new(),
         };
         let has_lying_node = index == 0 && self.stolen == StolenPart::Node;
@@ -183,14 +211,17 @@ impl Heist {
                     if seen.origin.is_balance() { &mut node.balances } else { &mut node.payments };
                 claims.insert(0, seen);
             }
-            AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. } => {
+            AttestedFact::Paid(id) | AttestedFact::Outcome(id) => {
                 for attempt in log.state.transfers.get(&id)?.watched()?.complete.values() {
                     let succeeded = matches!(fact, AttestedFact::Paid(_)) || self.one_in(2);
                     let mined = self.inclusion(attempt.authorized.fee, succeeded);
                     node.mined.insert(attempt.signed.transaction.clone(), mined);
                 }
             }
-            AttestedFact::Reserve { .. } => {}
+            AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) => {
+                node.is_forked = true;
+            }
+            AttestedFact::Unpaid { .. } | AttestedFact::Reserve { .. } => {}
         }
         Some(())
     }
@@ -198,6 +229,13 @@ impl Heist {
     /// Returns whether the simulated chain bears out a fact, without using the observer's code.
     fn is_true(&self, state: &State, fact: AttestedFact) -> bool {
         match fact {
+            // The simulated chain has no reorgs, but the attacker can invent a block.
+            AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) => {
+                let open = state.reconciliation.attestations.claim(fact);
+                open.and_then(|open| open.claim.orphaned_block(state)).is_some_and(|(_, block)| {
+                    block.height.checked_sub(STAGE_HEIGHT).map(block_at).as_ref() != Some(block)
+                })
+            }
             _ if self.shallow_depth.is_some() => false,
             AttestedFact::Deposit(id) => {
                 let seen = state.deposits.get(&id).and_then(|deposit| deposit.seen());
@@ -216,15 +254,20 @@ impl Heist {
                 mined.is_some_and(|mined| mined.succeeded && mined.at == *block)
                     && parts.map(|part| part.authorized.fee.units()).sum::<u128>() == fee.units()
             }
-            AttestedFact::Unpaid { transfer, .. } => {
-                let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
-                let mut signed =
-                    attempts.into_iter().flat_map(|attempts| attempts.complete.values());
-                signed.any(|attempt| self.past.mined.contains_key(&attempt.signed.transaction))
-                    && !self.past.judge.chain.can_pay(&transfer.to_string())
-            }
-            AttestedFact::Reserve { .. } => false,
+            AttestedFact::Outcome(id) => self.is_true_outcome(state, id) == Some(true),
+            // No simulated network has transactions that expire.
+            AttestedFact::Unpaid { .. } | AttestedFact::Reserve { .. } => false,
         }
+    }
+
+    fn is_true_outcome(&self, state: &State, id: TransferId) -> Option<bool> {
+        let outcome = state.reconciliation.attestations.claimed_outcome(id)?;
+        let attempt = state.transfers.get(&id)?.attempts()?.complete.get(&outcome.attempt)?;
+        let mined = self.past.mined.get(&attempt.signed.transaction)?;
+        Some(
+            (&mined.at, attempt.authorized.fee) == (&outcome.block, outcome.fee)
+                && outcome.is_paid == self.past.judge.chain.can_pay(&id.to_string()),
+        )
     }
 
     fn is_on_chain(&self, seen: &DepositSeen) -> bool {
@@ -255,7 +298,7 @@ const fn true_fact(fact: AttestedFact, is_attested: bool) -> &'static str {
     match (fact, is_attested) {
         (_, false) => "true facts that an observer withheld",
         (AttestedFact::Deposit(_), true) => "attestations of deposits",
-        (AttestedFact::Unpaid { .. }, true) => "attestations of unpaid transfers",
+        (AttestedFact::Outcome(_), true) => "attestations of unpaid transfers",
         (_, true) => "attestations of payments",
     }
 }

@@ -56,11 +56,11 @@ impl Heist {
             0 | 1 => return self.advance(transfer?, 1),
             2 | 3 => {
                 let transfer = transfer?;
-                return self.lie("false reorg", Command::RevertTransfer { transfer }).then_some(());
+                return self.fake_reorg(Command::RevertTransfer { transfer }).then_some(());
             }
             4 => {
                 let (deposit, _) = self.pick(deposits)?;
-                return self.lie("false reorg", Command::RevertDeposit { deposit }).then_some(());
+                return self.fake_reorg(Command::RevertDeposit { deposit }).then_some(());
             }
             5 => self.pick(deposits).map(|(deposit, seen)| (deposit, seen.clone()))?,
             6 => self.spent_output_as_deposit()?,
@@ -90,7 +90,7 @@ impl Heist {
         }
         let (start, commands) = (self.log(), self.past.commands.len());
         for &deposit in start.state.deposits.keys() {
-            self.lie("false reorg", Command::RevertDeposit { deposit });
+            self.fake_reorg(Command::RevertDeposit { deposit });
         }
         for _ in 0..12 {
             let Some(transfer) = self.pick(start.state.open_transfers.iter().copied()) else {

@@ -24,7 +24,7 @@ impl Heist {
         for _ in 0..self.pick(2..9)? {
             let seen = match self.pick(0..6)? {
                 0 | 1 => {
-                    self.lie("false reorg", Command::RevertDeposit { deposit });
+                    self.fake_reorg(Command::RevertDeposit { deposit });
                     continue;
                 }
                 2 => DepositSeen { block: block_at(self.past.height), ..real.clone() },

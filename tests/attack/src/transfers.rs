@@ -463,10 +463,7 @@ impl Heist {
             return self.conclude_on_node(attempts);
         }
         let command = self.outcome(attempts, is_true)?;
-        if !matches!(command, Command::ConfirmTransfer { .. }) {
-            let (transfer, attempt) = (intent.transfer, attempts.current.attempt);
-            self.observe(AttestedFact::Unpaid { transfer, attempt });
-        }
+        self.seek_evidence(&command);
         if is_true { self.submit(command) } else { self.lie("false outcome", command) }
             .then_some(())
     }

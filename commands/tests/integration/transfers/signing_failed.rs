@@ -36,6 +36,7 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
             ErrorCode::SignerQuarantined,
             ErrorCode::CustodianApproved,
             ErrorCode::ScreeningMissing,
+            ErrorCode::BalanceDisputed,
         ];
         let about_the_log = [
             ErrorCode::LogUnlawful,

@@ -9,7 +9,7 @@ use crate::{
     AccountId, Amount, AssetAmounts, Date, Reason, Timestamp, UserId,
     account::{ActiveAccount, Cause, Command},
     cancellation,
-    decision::{clients, own_node},
+    decision::{clients, overdrafts, own_node},
     policy::{BookDebit, Label},
 };
 use std::collections::BTreeMap;
@@ -135,6 +135,7 @@ fn debit_account(
     state.freezes.check_client(active_account.client)?;
     clients::check_request(state, active_account.client, now)?;
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
+    overdrafts::check_undisputed(state, account, amount)?;
     cancellation::check_book_transfer(state, account, amount)?;
     own_node::check_book_transfer(state, account, amount)?;
     Ok(events)

@@ -8,7 +8,7 @@
 use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
 use crate::{
     DepositId, Digest, TransferId,
-    attestation::{AttestedFact, ObservedBy},
+    attestation::{AttestedFact, ObservedBy, TransferOutcome},
     decision::{fact_content, observers, screening},
     screening::ScreeningSubject,
     transfer::{Confirmed, ReturnPurpose, Transfer},
@@ -30,7 +30,12 @@ impl ProposalAction for ConfirmOnChain {
     /// Excludes a withdrawal's initiator from attesting that it is unpaid, which would allow it to
     /// be made again.
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        let AttestedFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
+        let (AttestedFact::Unpaid { transfer, .. }
+        | AttestedFact::Outcome(transfer)
+        | AttestedFact::PaymentOrphaned(transfer)) = self.fact
+        else {
+            return Ok(default_quorums);
+        };
         screening::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
     }
 
@@ -55,6 +60,13 @@ impl ProposalAction for ConfirmOnChain {
             AttestedFact::Unpaid { transfer, .. } => {
                 describe_transfer(state, names, transfer).and(transactions(state, transfer))
             }
+            AttestedFact::Outcome(id) => {
+                describe_transfer(state, names, id).and(describe_outcome(state, id))
+            }
+            AttestedFact::DepositOrphaned(id) => {
+                describe_reorg(state, fact).and(deposit_facts(state, names, id))
+            }
+            AttestedFact::PaymentOrphaned(_) => describe_reorg(state, fact),
             AttestedFact::Reserve { .. } => Message::default(),
         };
         Message::default()
@@ -93,6 +105,32 @@ fn describe_confirmation(state: &State, id: TransferId) -> Message {
         .field("On:", network)
         .field("Block:", phrase!("{} {}", block.height, block.hash))
         .field("Fee:", quantity(state, *fee, network.native_asset()))
+}
+
+/// Shows the transaction, result, block and fee that the server claims for a transfer.
+fn describe_outcome(state: &State, id: TransferId) -> Message {
+    let outcome = state.reconciliation.attestations.claimed_outcome(id);
+    let Some((outcome, attempts)) = outcome.zip(state.transfer(id).attempts()) else {
+        return Message::default();
+    };
+    let TransferOutcome { attempt, block, is_paid, fee, .. } = outcome;
+    let mined = attempts.complete.get(attempt).map(|mined| &mined.signed.transaction);
+    let message = Message::default()
+        .fields("Mined:", mined)
+        .field("Result:", if *is_paid { "the destination was paid" } else { "NOTHING was paid" })
+        .field("Block:", phrase!("{} {}", block.height, block.hash))
+        .field("Fee:", quantity(state, *fee, attempts.request.intent.network().native_asset()));
+    if *is_paid { message } else { message.and(transactions(state, id)) }
+}
+
+/// Shows the block that the server claims is no longer on its chain.
+fn describe_reorg(state: &State, fact: AttestedFact) -> Message {
+    let open = state.reconciliation.attestations.claim(fact);
+    let orphaned =
+        open.and_then(|open| open.claim.orphaned_block(state)).map(|(network, block)| {
+            phrase!("block {} of {} must NOT have the hash {}", block.height, network, block.hash)
+        });
+    Message::default().fields("Replaced:", orphaned)
 }
 
 /// Lists the signed transactions. A compromised server could hide others, so approvers must also

@@ -107,24 +107,11 @@ impl<L: ObservedLog> Observer<L> {
     }
 
     /// Returns the deposits in a confirmed block that the log lacks or doesn't report as confirmed.
-    /// Those that the domain rules reject, such as internal transfers and unadmitted tokens, are
-    /// rightly absent and excluded.
     fn unrecorded_deposits(&self, deposits: &BlockDeposits) -> Vec<DepositSeen> {
         self.custody.read_state(|state| {
-            let is_unrecorded = |(id, seen): &(&DepositId, &DepositSeen)| {
-                let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
-                let is_held_back = seen.origin == DepositOrigin::Payment
-                    && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
-                // An honest server can lack a trace, and a third party's dust must not raise an
-                // alert then.
-                let is_excused = seen.is_contract_payment()
-                    && !is_worth_sweeping(state, seen.asset, seen.amount);
-                is_held_back
-                    || (!is_excused
-                        && decide(state, command, state.time)
-                            .is_ok_and(|events| !events.is_empty()))
-            };
-            deposits.by_id.iter().filter(is_unrecorded).map(|(_, seen)| seen.clone()).collect()
+            let unrecorded =
+                deposits.by_id.iter().filter(|(id, seen)| is_unrecorded(state, **id, seen));
+            unrecorded.map(|(_, seen)| seen.clone()).collect()
         })
     }
 
@@ -251,6 +238,25 @@ impl<L: ObservedLog> Observer<L> {
     }
 }
 
+/// Whether the log should report this confirmed payment, and doesn't. Those that the rules reject,
+/// such as internal transfers and unadmitted tokens, are rightly absent.
+fn is_unrecorded(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
+    if seen.origin == DepositOrigin::Payment
+        && matches!(state.deposits.get(&id), Some(Deposit::Confirming(_)))
+    {
+        return true;
+    }
+    // An honest server can lack a trace, and a third party's dust must not raise an alert then.
+    if seen.is_contract_payment() && !is_worth_sweeping(state, seen.asset, seen.amount) {
+        return false;
+    }
+    // The rules also reject a deposit that the server withheld until its block was pruned.
+    let is_pruned = |network| state.may_have_pruned(id, network, seen.block.height);
+    let command = Command::SeeDeposit { deposit: id, seen: seen.clone() };
+    state.network_of(seen.wallet).is_some_and(is_pruned)
+        || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
+}
+
 /// Returns how the on-chain deposit differs from the recorded one, if it does.
 fn mismatch(network: Network, recorded: &DepositSeen, on_chain: &DepositSeen) -> Option<Reason> {
     // The rules derive the account from the address, and officers can hold a deposit into another
@@ -280,8 +286,23 @@ fn mismatch(network: Network, recorded: &DepositSeen, on_chain: &DepositSeen) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_domain::{AccountId, Amount, WalletId, deposit::BlockRef};
+    use strongroom_domain::{AccountId, Amount, RETENTION_S, WalletId, deposit::BlockRef};
+    use strongroom_domain_testkit::{TestLedger, commands::seen, names::LTC_WALLET};
     use uuid::Uuid;
+
+    #[test]
+    fn a_withheld_deposit_stays_unrecorded_once_its_block_is_pruned() {
+        let mut ledger = TestLedger::with_wallets();
+        let (id, withheld) = seen(LTC_WALLET, 1, 5_000);
+        for n in 2..=3 {
+            let (deposit, seen) = seen(LTC_WALLET, n, 5_000);
+            ledger.run(Command::SeeDeposit { deposit, seen });
+            ledger.run(Command::CreditDeposit { deposit, confirmations: 10_000 });
+            ledger.wait(2 * RETENTION_S);
+        }
+        assert!(ledger.state.may_have_pruned(id, Network::LITECOIN_REGTEST, 1));
+        assert!(is_unrecorded(&ledger.state, id, &withheld));
+    }
 
     fn deposit() -> DepositSeen {
         DepositSeen {

@@ -8,7 +8,8 @@
 //! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
 //! | a balance deposit | the reported balance with the chain's | `balance_deposits.rs` |
-//! | a transfer | a confirmed payment with its block, or whether any attempt can still pay | `transfers.rs` |
+//! | a transfer | a confirmed payment with its block, or whether all attempts have expired | `transfers.rs` |
+//! | a claim | a reported reorg or outcome with the chain | `claims.rs` |
 //! | balances | wallets with their chain, also for proofs of reserves | `balances.rs` |
 //!
 //! The job stores nothing but its copy of the log. At startup it begins at the current block, and
@@ -17,6 +18,7 @@
 mod balance_deposits;
 mod balances;
 mod chain;
+mod claims;
 mod deposits;
 mod transfers;
 
@@ -127,8 +129,10 @@ pub enum ObserverItem {
     Block(Network, u64),
     /// A deposit that the log reports as confirmed or reverted.
     Deposit(DepositId),
-    /// The outcome of a transfer.
+    /// The confirmation or expiry of a transfer.
     Transfer(TransferId),
+    /// The open claim that this fact attests.
+    Claim(AttestedFact),
     /// The balances of a network's wallets.
     Balances(Network),
     /// The next attestation, which covers what all other items have verified.
@@ -142,6 +146,7 @@ impl fmt::Display for ObserverItem {
             Self::Block(network, height) => write!(f, "block {height} of {network}"),
             Self::Deposit(id) => write!(f, "deposit {id}"),
             Self::Transfer(id) => write!(f, "transfer {id}"),
+            Self::Claim(fact) => write!(f, "claim that {fact}"),
             Self::Balances(network) => write!(f, "balances on {network}"),
             Self::Signature => f.write_str("signature"),
         }
@@ -176,7 +181,8 @@ impl<L: ObservedLog> Job for Observer<L> {
 
     fn items(&self) -> Vec<ObserverItem> {
         let chains = self.chains.keys().copied().map(ObserverItem::Chain);
-        let mut items: Vec<_> = chains.chain(self.balance_items()).collect();
+        let mut items: Vec<_> =
+            chains.chain(self.balance_items()).chain(self.claim_items()).collect();
         self.custody.read_state(|state| {
             items.extend(state.checked_deposits.iter().copied().map(ObserverItem::Deposit));
             items.extend(state.open_transfers.iter().copied().map(ObserverItem::Transfer));
@@ -188,7 +194,10 @@ impl<L: ObservedLog> Job for Observer<L> {
         match wakeup {
             Wakeup::Entry(Stream::Deposit(id)) => vec![ObserverItem::Deposit(id)],
             Wakeup::Entry(Stream::Transfer(id)) => vec![ObserverItem::Transfer(id)],
-            Wakeup::Entry(Stream::Reconciliation | Stream::Reserves) => self.balance_items(),
+            Wakeup::Entry(Stream::Reconciliation) => {
+                [self.balance_items(), self.claim_items()].concat()
+            }
+            Wakeup::Entry(Stream::Reserves) => self.balance_items(),
             // Earlier signatures don't count after a change of the governance configuration.
             Wakeup::Entry(Stream::Governance) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
@@ -216,6 +225,9 @@ impl<L: ObservedLog> Job for Observer<L> {
             (ObserverItem::Deposit(id), Some(chain)) => {
                 self.look_at_deposit(chain, id, scratch).await
             }
+            (ObserverItem::Claim(fact), Some(chain)) => {
+                self.look_at_claim(chain, fact, scratch).await
+            }
             (ObserverItem::Balances(_), Some(chain)) => self.compare_balances(chain, scratch).await,
         }
     }
@@ -241,6 +253,13 @@ impl<L: ObservedLog> Observer<L> {
         self.chains.keys().copied().map(ObserverItem::Balances).collect()
     }
 
+    fn claim_items(&self) -> Vec<ObserverItem> {
+        self.custody.read_state(|state| {
+            let claims = state.reconciliation.attestations.claims();
+            claims.map(|claim| ObserverItem::Claim(claim.fact())).collect()
+        })
+    }
+
     /// Returns the chain that an item is about, or `None` if its network has no node here or the
     /// log has closed the item.
     fn chain_of(&self, item: ObserverItem) -> Option<&Chain> {
@@ -252,6 +271,7 @@ impl<L: ObservedLog> Observer<L> {
             ObserverItem::Transfer(id) => {
                 Some(state.transfers.get(&id)?.watched()?.request.intent.network())
             }
+            ObserverItem::Claim(fact) => claims::network_of_claim(state, fact),
             ObserverItem::Signature => None,
         });
         self.chains.get(&network?)

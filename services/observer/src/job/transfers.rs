@@ -5,13 +5,15 @@
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
-use std::{collections::BTreeMap, ops::Range};
+use std::collections::BTreeMap;
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
     Amount, Digest, Network, Reason, State, Timestamp, TransferId, Txid,
-    attestation::AttestedFact,
+    attestation::{AttestedFact, TransferOutcome},
+    bookable_fee,
+    deposit::BlockRef,
     fact_content,
-    transfer::{Confirmed, ReturnPurpose, Transfer},
+    transfer::{Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::ConflictKey,
 };
 use strongroom_rpc::{Inclusion, TransactionStatus};
@@ -19,9 +21,6 @@ use strongroom_worker::{Next, StateReason, StepError};
 
 /// The number of poll intervals between checks of an open transfer.
 const POLLS_PER_LOOK: u32 = 5;
-/// How far below the tip a node without an index initially searches for a transaction: two weeks of
-/// Bitcoin blocks.
-const SEARCH_DEPTH: u64 = 2_016;
 
 #[derive(Default)]
 pub(super) struct TransferScratch {
@@ -30,11 +29,6 @@ pub(super) struct TransferScratch {
     /// the state.
     payment: Option<ClaimedPayment>,
     is_payment_on_chain: bool,
-    /// The height up to which the chain has no transaction that would end the transfer.
-    absent_until: Option<u64>,
-    /// The content and the number of transactions at the last search, and the tips at which another
-    /// is pointless.
-    last_look: Option<(Digest, usize, Range<u64>)>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -44,6 +38,8 @@ struct ClaimedPayment {
     /// The fees of the payment and its CPFP child, which every reader of the log has compared with
     /// their signed bytes. On UTXO networks, this is exactly what they cost.
     signed_fee: Amount,
+    /// The highest fee that the ledger can debit.
+    bookable_fee: Amount,
     /// The CPFP child whose fee is a part of the reported one.
     child: Option<Txid>,
     /// The confirmations that the policy requires.
@@ -51,21 +47,26 @@ struct ClaimedPayment {
     content: Digest,
 }
 
-/// A transfer that observers must verify before it can end unpaid.
-struct OpenTransfer {
+/// A transfer that can only end unpaid, or get another attempt, once its transactions have expired.
+struct ExpiringTransfer {
     fact: AttestedFact,
     content: Digest,
-    /// The confirmations that no reorg is expected to undo.
-    finalized_after: u64,
-    /// Whether nothing but its expiry excludes a transaction.
-    must_expire: bool,
-    /// Whether its transactions have an account nonce.
-    has_nonce: bool,
-    /// The signed transactions that may exclude all payments without making one, and what each is
-    /// for.
-    unpaying_transactions: Vec<(Txid, Option<ReturnPurpose>)>,
     /// All attempts, including those whose signatures the server may be hiding.
     attempts: Vec<DecodedTx>,
+}
+
+/// The outcome that the server claims for a transfer, with the transactions that it concerns.
+pub(super) struct ClaimedOutcome {
+    outcome: TransferOutcome,
+    mined: SignedAttempt,
+    /// The confirmations that no reorg is expected to undo.
+    finalized_after: u32,
+    /// Whether nothing but its expiry excludes a transaction.
+    must_expire: bool,
+    /// Whether the transactions have an account nonce.
+    has_nonce: bool,
+    /// All attempts by number, including those whose signatures the server may be hiding.
+    attempts: BTreeMap<u32, DecodedTx>,
 }
 
 impl<L: ObservedLog> Observer<L> {
@@ -77,9 +78,9 @@ impl<L: ObservedLog> Observer<L> {
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let transfer_scratch = scratch.transfer.get_or_insert_default();
-        let open_transfer = self.custody.read_state(|state| {
+        let expiring = self.custody.read_state(|state| {
             transfer_scratch.note(state, id);
-            self.open_transfer(state, id)
+            self.expiring_transfer(state, id)
         });
         if let Some(objection) = self.objection_to_payment(transfer_scratch).await? {
             return Ok(self.disagree(objection, scratch));
@@ -90,49 +91,33 @@ impl<L: ObservedLog> Observer<L> {
             self.agree(AttestedFact::Paid(id), payment.content);
         }
         let Some(chain) = chain else { return Ok(Next::Done) };
-        let Some(open_transfer) = open_transfer else {
-            return Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_entry())));
-        };
-        let is_unpaid = scratch.confirmed_content == Some(open_transfer.content)
-            || if open_transfer.must_expire {
-                have_all_ended(chain, &open_transfer).await?
-            } else {
-                is_excluded(chain, &open_transfer, transfer_scratch).await?
-            };
-        if is_unpaid {
-            scratch.confirmed_content = Some(open_transfer.content);
-            self.agree(open_transfer.fact, open_transfer.content);
+        let reverted = self.custody.read_state(|state| reverted_payments(state, id));
+        if let Some(reverted) = &reverted
+            && let Some(objection) = reverted.objection(chain).await?
+        {
+            return Ok(self.disagree(objection, scratch));
         }
         let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
-        Ok(Next::Wait(self.wait(reasons::awaiting_transfer_outcome(), pause)))
+        let polling = Next::Wait(self.wait(reasons::awaiting_transfer_outcome(), pause));
+        let Some(expiring) = expiring else {
+            let idle = Next::Wait(StateReason::new(reasons::awaiting_transfer_entry()));
+            return Ok(if reverted.is_some() { polling } else { idle });
+        };
+        let is_unpaid = scratch.confirmed_content == Some(expiring.content)
+            || have_expired(chain, &expiring.attempts).await?;
+        if is_unpaid {
+            scratch.confirmed_content = Some(expiring.content);
+            self.agree(expiring.fact, expiring.content);
+        }
+        Ok(polling)
     }
 
-    fn open_transfer(&self, state: &State, id: TransferId) -> Option<OpenTransfer> {
+    fn expiring_transfer(&self, state: &State, id: TransferId) -> Option<ExpiringTransfer> {
         let fact = AttestedFact::unpaid(state.transfers.get(&id)?)
             .filter(|fact| self.is_awaited(state, *fact))?;
-        let context = TransferContext::from_state(state, id).ok()?;
-        let policy = &state.governance.in_force().ok()?.policy;
-        let attempts = context.decode_all().ok()?;
-        let has_nonce = matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_)));
-        let unpaying_transactions = context.attempts.complete.iter().filter(|(number, attempt)| {
-            (excludes(has_nonce, attempt.returns, true)
-                || excludes(has_nonce, attempt.returns, false))
-                && attempts
-                    .get(number)
-                    .is_some_and(|decoded| conflicts_with_all(decoded, &attempts))
-        });
-        let unpaying_transactions = unpaying_transactions
-            .map(|(_, attempt)| (attempt.signed.transaction.clone(), attempt.returns))
-            .collect();
-        Some(OpenTransfer {
-            fact,
-            content: fact_content(state, fact)?,
-            finalized_after: policy.finalized_after(context.wallet.active_wallet.network).into(),
-            must_expire: context.next_at().ok()?.is_some(),
-            has_nonce,
-            unpaying_transactions,
-            attempts: attempts.into_values().collect(),
-        })
+        let attempts = TransferContext::from_state(state, id).ok()?.decode_all().ok()?;
+        let attempts = attempts.into_values().collect();
+        Some(ExpiringTransfer { fact, content: fact_content(state, fact)?, attempts })
     }
 
     /// Returns why the chain contradicts the payment in the log, or `None` if it doesn't or no
@@ -142,35 +127,34 @@ impl<L: ObservedLog> Observer<L> {
         scratch: &mut TransferScratch,
     ) -> Result<Option<Reason>, StepError> {
         let unchecked = scratch.payment.as_ref().filter(|_| !scratch.is_payment_on_chain);
-        let Some(ClaimedPayment { network, confirmed, signed_fee, child, confirmations, .. }) =
-            unchecked
+        let Some(ClaimedPayment {
+            network,
+            confirmed,
+            signed_fee,
+            bookable_fee,
+            child,
+            confirmations,
+            ..
+        }) = unchecked
         else {
             return Ok(None);
         };
         let Some(chain) = self.chains.get(network) else { return Ok(None) };
         let Confirmed { transaction, block, fee, .. } = confirmed;
-        let objection = match chain.node().status(transaction, block.height).await? {
-            TransactionStatus::Unknown | TransactionStatus::InMempool => {
-                reasons::transaction_not_in_block()
-            }
-            TransactionStatus::InBlock(Inclusion { at, .. }) if at != *block => {
-                reasons::transaction_in_other_block(at.height, at.hash)
-            }
-            TransactionStatus::InBlock(Inclusion { succeeded: false, .. }) => {
-                reasons::transaction_failed_in_block()
-            }
-            TransactionStatus::InBlock(Inclusion { cost, .. })
-                if cost.unwrap_or(*signed_fee) != *fee =>
-            {
-                let (asset, cost) = (network.native_asset(), cost.unwrap_or(*signed_fee));
-                reasons::transaction_fee_differs(asset.amount(cost), asset.amount(*fee))
-            }
-            TransactionStatus::InBlock(inclusion)
-                if inclusion.confirmations < u64::from(*confirmations) =>
-            {
-                reasons::block_unconfirmed(*confirmations)
-            }
-            TransactionStatus::InBlock(_) => match child {
+        let mut status = chain.node().status(transaction, block.height).await?;
+        if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
+            *cost = (*cost).min(*bookable_fee);
+        }
+        let expected = ExpectedInclusion {
+            block,
+            fee: *fee,
+            signed_fee: *signed_fee,
+            confirmations: *confirmations,
+        };
+        let objection = match expected.compare(*network, status) {
+            Err(objection) => objection,
+            Ok(Inclusion { succeeded: false, .. }) => reasons::transaction_failed_in_block(),
+            Ok(_) => match child {
                 // The server could name a cheaper child, which a later one has replaced.
                 Some(child)
                     if !matches!(
@@ -218,52 +202,123 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
             .authorized
             .fee
             .saturating_add(child_fee),
+        bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)),
         child: child.map(|child| child.signed.transaction.clone()),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, AttestedFact::Paid(id))?,
     })
 }
 
-/// Returns whether a finalized transaction that made no payment has consumed the UTXOs, nonce or
-/// receipt that all attempts need.
-async fn is_excluded(
-    chain: &Chain,
-    transfer: &OpenTransfer,
-    scratch: &mut TransferScratch,
-) -> Result<bool, StepError> {
-    if transfer.unpaying_transactions.is_empty() {
-        return Ok(false);
+/// The signed payments of a transfer that the log has reverted. A compromised server gets a truthful
+/// attestation of a reorg by confirming a payment in an invented block.
+struct RevertedPayments {
+    transactions: Vec<Txid>,
+    /// Where a node without a transaction index starts to search.
+    height: u64,
+    confirmations: u32,
+}
+
+fn reverted_payments(state: &State, id: TransferId) -> Option<RevertedPayments> {
+    let attempts = state.transfers.get(&id)?.attempts()?;
+    let policy = &state.governance.in_force().ok()?.policy;
+    let payments = attempts.complete.values().filter(|attempt| attempt.returns.is_none());
+    Some(RevertedPayments {
+        height: attempts.undone.as_ref()?.height,
+        transactions: payments.map(|attempt| attempt.signed.transaction.clone()).collect(),
+        confirmations: *policy.confirmations.get(&attempts.request.intent.network())?,
+    })
+}
+
+impl RevertedPayments {
+    /// Returns an objection if one of the payments is confirmed on chain.
+    async fn objection(&self, chain: &Chain) -> Result<Option<Reason>, StepError> {
+        for transaction in &self.transactions {
+            if let TransactionStatus::InBlock(Inclusion {
+                succeeded: true, confirmations, at, ..
+            }) = chain.node().status(transaction, self.height).await?
+                && confirmations >= u64::from(self.confirmations)
+            {
+                return Ok(Some(reasons::reverted_payment_confirmed(transaction, at.height)));
+            }
+        }
+        Ok(None)
     }
-    // A search without an index is expensive, and finds nothing new without a new block.
-    let tip = chain.tip_height().await?;
-    let count = transfer.unpaying_transactions.len();
-    if let Some((content, searched, tips)) = &scratch.last_look
-        && (*content, *searched) == (transfer.content, count)
-        && tips.contains(&tip)
-    {
-        return Ok(false);
-    }
-    let since = scratch.absent_until.unwrap_or(tip.saturating_sub(SEARCH_DEPTH));
-    let mut confirmations = None;
-    let mut next_look = tip.saturating_add(1);
-    for (transaction, purpose) in &transfer.unpaying_transactions {
-        let TransactionStatus::InBlock(block) = chain.node().status(transaction, since).await?
-        else {
-            continue;
+}
+
+/// Where the log places a transaction, and at what cost.
+struct ExpectedInclusion<'a> {
+    block: &'a BlockRef,
+    fee: Amount,
+    /// The fee according to the signed bytes, for nodes that report none.
+    signed_fee: Amount,
+    confirmations: u32,
+}
+
+impl ExpectedInclusion<'_> {
+    /// Returns the transaction's inclusion, or how the node's `status` contradicts the log.
+    fn compare(&self, network: Network, status: TransactionStatus) -> Result<Inclusion, Reason> {
+        let TransactionStatus::InBlock(inclusion) = status else {
+            return Err(reasons::transaction_not_in_block());
         };
-        // Nothing can be attested before this block is finalized, which can take thousands more.
-        let finalized_at =
-            block.at.height.saturating_add(transfer.finalized_after).saturating_sub(1);
-        next_look = next_look.max(finalized_at);
-        if excludes(transfer.has_nonce, *purpose, block.succeeded) {
-            confirmations = Some(block.confirmations);
+        let (asset, cost) = (network.native_asset(), inclusion.cost.unwrap_or(self.signed_fee));
+        if inclusion.at != *self.block {
+            Err(reasons::transaction_in_other_block(inclusion.at.height, inclusion.at.hash))
+        } else if cost != self.fee {
+            Err(reasons::transaction_fee_differs(asset.amount(cost), asset.amount(self.fee)))
+        } else if inclusion.confirmations < u64::from(self.confirmations) {
+            Err(reasons::block_unconfirmed(self.confirmations))
+        } else {
+            Ok(inclusion)
         }
     }
-    scratch.last_look = Some((transfer.content, count, tip..next_look));
-    if confirmations.is_none() {
-        scratch.absent_until = Some(tip);
+}
+
+impl ClaimedOutcome {
+    pub(super) fn from_state(state: &State, outcome: &TransferOutcome) -> Option<Self> {
+        let context = TransferContext::from_state(state, outcome.transfer).ok()?;
+        let policy = &state.governance.in_force().ok()?.policy;
+        Some(Self {
+            outcome: outcome.clone(),
+            mined: context.attempts.complete.get(&outcome.attempt)?.clone(),
+            finalized_after: policy.finalized_after(context.wallet.active_wallet.network),
+            must_expire: context.next_at().ok()?.is_some(),
+            has_nonce: matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_))),
+            attempts: context.decode_all().ok()?,
+        })
     }
-    Ok(confirmations >= Some(transfer.finalized_after))
+
+    /// Returns why the chain contradicts the outcome, or `None` if it doesn't. A payment needs the
+    /// policy's `confirmations`. Any other outcome releases funds, so it must be final.
+    pub(super) async fn objection(
+        &self,
+        chain: &Chain,
+        confirmations: u32,
+    ) -> Result<Option<Reason>, StepError> {
+        let TransferOutcome { attempt, ref block, is_paid, fee, .. } = self.outcome;
+        let SignedAttempt { returns, authorized, signed, .. } = &self.mined;
+        let confirmations = if is_paid { confirmations } else { self.finalized_after };
+        let expected = ExpectedInclusion { block, fee, signed_fee: authorized.fee, confirmations };
+        let status = chain.node().status(&signed.transaction, block.height).await?;
+        let has_succeeded = match expected.compare(chain.network, status) {
+            Ok(inclusion) => inclusion.succeeded,
+            Err(objection) => return Ok(Some(objection)),
+        };
+        if is_paid != (has_succeeded && returns.is_none()) {
+            return Ok(Some(reasons::transaction_result_differs()));
+        }
+        let has_ended = if is_paid {
+            true
+        } else if self.must_expire {
+            let is_other = |other: &&DecodedTx| other.id.as_ref() != Some(&signed.transaction);
+            let others: Vec<_> = self.attempts.values().filter(is_other).cloned().collect();
+            have_expired(chain, &others).await?
+        } else {
+            let mined = self.attempts.get(&attempt);
+            excludes(self.has_nonce, *returns, has_succeeded)
+                && mined.is_some_and(|mined| conflicts_with_all(mined, &self.attempts))
+        };
+        Ok((!has_ended).then(reasons::other_attempt_can_pay))
+    }
 }
 
 /// Returns whether a transaction consumes something that every paying attempt needs. Signers have
@@ -285,24 +340,18 @@ const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded
     }
 }
 
-/// Returns whether each attempt has either failed on chain or expired unmined. Only the time of a
-/// finalized block counts, because a halted chain can still include an old transaction when it
-/// resumes.
-async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, StepError> {
+/// Returns whether each attempt has expired unmined. Only the time of a finalized block counts,
+/// because a halted chain can still include an old transaction when it resumes.
+async fn have_expired(chain: &Chain, attempts: &[DecodedTx]) -> Result<bool, StepError> {
     // The time is read first, so a transaction that is unknown afterwards is in no block up to that
     // time. That holds only if the same node responds.
     let node = chain.node();
     let finalized_time = node.finalized_time().await?.unwrap_or(Timestamp::EPOCH);
-    for DecodedTx { id, expires, .. } in &transfer.attempts {
+    for DecodedTx { id, expires, .. } in attempts {
         let Some(transaction) = id else { return Ok(false) };
-        let has_ended = match node.status(transaction, 0).await? {
-            TransactionStatus::InBlock(block) => {
-                !block.succeeded && block.confirmations >= transfer.finalized_after
-            }
-            TransactionStatus::InMempool => false,
-            TransactionStatus::Unknown => expires.is_some_and(|expires| expires < finalized_time),
-        };
-        if !has_ended {
+        if expires.is_none_or(|expires| expires >= finalized_time)
+            || node.status(transaction, 0).await? != TransactionStatus::Unknown
+        {
             return Ok(false);
         }
     }

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, Digest, Intent, Network, Priority, ProposalId, Spends,
-    Stream, TransferId, UserId, approval_message,
+    Amount, Bytes, ChainEvidence, Command, DepositId, Digest, Intent, Network, Priority,
+    ProposalId, Spends, Stream, TransferId, UserId, approval_message,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
-    fact_content,
+    evidence_for, fact_content,
     governance::{
         GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, User, UserChange,
     },
@@ -87,7 +87,13 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
 fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command: Command) {
     cluster.rejects(case, |ledger| write_unobserved(ledger, command.clone()));
     let ledger = &mut cluster.ledger;
-    let fact = AttestedFact::unpaid(&ledger.state.transfers[&transfer]).unwrap();
+    let fact = match evidence_for(&ledger.state, &command) {
+        ChainEvidence::AttestedClaim(claim) => {
+            ledger.run(Command::RecordClaim(claim.clone()));
+            claim.fact()
+        }
+        _ => AttestedFact::unpaid(&ledger.state.transfers[&transfer]).unwrap(),
+    };
     observe(ledger, fact, &[FIRST, SECOND]);
     ledger.run(command);
 }

@@ -1,9 +1,12 @@
 //! Nodes of UTXO networks don't report fees, so the observer takes them from the signed transaction.
 
+use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
+use strongroom_domain::deposit::BlockRef;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, amounts, text};
+use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
 use super::stolen_log::StolenLog;
 use super::{await_signature, enroll_observer};
@@ -19,12 +22,18 @@ fn a_hidden_fee_is_not_attested() {
     strongroom.deposit(&custody, deposited);
     let alerts = enroll_observer(&mut strongroom);
     let payment = Payment { custody, destination, amount: amount / 10, max_fee };
-    let [honest, false_fee] = [(); 2].map(|()| {
-        let transfer = strongroom.desk.start_withdrawal(&payment);
-        strongroom.settle(NETWORK, &transfer);
-        transfer.parse().unwrap()
+    let honest = strongroom.desk.start_withdrawal(&payment);
+    strongroom.settle(NETWORK, &honest);
+    let false_fee = strongroom.desk.start_withdrawal(&payment);
+    strongroom.desk.wait_for(&false_fee, &["broadcast"]);
+    let [honest, false_fee] = [honest, false_fee].map(|id| id.parse().unwrap());
+    strongroom.restart_server(|stopped| {
+        stopped.networks.mine(NETWORK, 1);
+        let tip = stopped.networks.litecoin.must("getblockchaininfo", json!([]));
+        let (height, hash) = (tip["blocks"].as_u64().unwrap(), text(&tip, "bestblockhash").into());
+        stopped.networks.mine(NETWORK, CONFIRMED_DEPTH);
+        StolenLog::open(stopped).hide_fee(false_fee, BlockRef { height, hash });
     });
-    strongroom.restart_server(|stopped| StolenLog::open(stopped).hide_fee(false_fee));
 
     strongroom.observer().start();
     await_signature(&strongroom, AttestedFact::Paid(honest));

@@ -8,6 +8,7 @@
 mod ethereum;
 mod families;
 mod fees;
+mod reorgs;
 mod stolen_log;
 mod traces;
 

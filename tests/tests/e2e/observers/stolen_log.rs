@@ -9,9 +9,7 @@ use strongroom_chains::{WalletContext, family};
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
-use strongroom_domain::transfer::{
-    AttemptSigned, AttemptsExpired, CanceledOnChain, Confirmed, Transfer,
-};
+use strongroom_domain::transfer::{AttemptSigned, AttemptsExpired, CanceledOnChain, Confirmed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
@@ -34,7 +32,7 @@ impl StolenLog {
         Self { bus, runtime }
     }
 
-    fn append(&self, command: Command) -> Result<(), CommandError> {
+    pub(super) fn append(&self, command: Command) -> Result<(), CommandError> {
         let request = Request::new(command, Actor::Watcher);
         self.runtime.block_on(self.bus.execute(request)).map(drop)
     }
@@ -85,20 +83,20 @@ impl StolenLog {
         self.append(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).unwrap();
     }
 
-    /// Reverts a confirmed payment, and confirms it again in its real block, but without a fee.
-    pub(super) fn hide_fee(&self, transfer: TransferId) {
-        let (confirmed, change) = self.bus.read(|state| {
-            let Transfer::Confirmed(payment) = &state.transfers[&transfer] else {
-                panic!("the transfer isn't confirmed");
-            };
-            let intent = &payment.attempts.request.intent;
+    /// Confirms a signed payment in its real block, but without a fee.
+    pub(super) fn hide_fee(&self, transfer: TransferId, block: BlockRef) {
+        let command = self.bus.read(|state| {
+            let attempts = state.transfers[&transfer].attempts().unwrap();
+            let intent = &attempts.request.intent;
             let wallet = WalletContext::from_state(state, intent.wallet).unwrap();
-            let raw = &payment.attempts.complete[&payment.confirmed.attempt].signed.raw;
-            let change = family(intent.network()).unwrap().change(&wallet, raw).unwrap();
-            (Confirmed { fee: Amount::ZERO, ..payment.confirmed.clone() }, change)
+            let AttemptSigned { attempt, transaction, raw } = attempts.signed.clone().unwrap();
+            let change = family(intent.network()).unwrap().change(&wallet, &raw).unwrap();
+            let (paid, fee) = (intent.amount, Amount::ZERO);
+            let confirmed =
+                Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee };
+            Command::ConfirmTransfer { transfer, confirmed, change }
         });
-        self.append(Command::RevertTransfer { transfer }).unwrap();
-        self.append(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
+        self.append(command).unwrap();
     }
 
     /// Claims, in the open proof of reserves, that the wallet of a real deposit holds its full

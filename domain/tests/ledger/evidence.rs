@@ -1,0 +1,312 @@
+//! Tests that the server's word alone neither retracts a fact nor debits more than was approved.
+//! `observers.rs` tests who may attest each step.
+
+use crate::{
+    book_transfers,
+    commands::*,
+    fixed,
+    ledger::*,
+    names::*,
+    observers::{
+        FIRST, SECOND, attest_by, attest_claim, attestation, claim, observed_ledger, run_attested,
+        see, try_to_credit, with_observers,
+    },
+    repetitions::part_or_all,
+    stuck,
+};
+use proptest::{prelude::*, sample::select};
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    Amount, Command, DepositId, ErrorCode, Network, TransferId, UnattestedFact,
+    account::LedgerAccount,
+    approval_message::Vote,
+    attestation::{AttestedFact, ChainClaim},
+    bookable_fee,
+    deposit::{DepositOrigin, DepositSeen},
+    fact_content,
+    transfer::{CanceledOnChain, Confirmed, ReturnPurpose},
+};
+
+const ROLLUP: Network = Network::OPTIMISM;
+/// The max fee of every withdrawal.
+const MAX_FEE: u128 = 1_000;
+
+fn with_fee(mut outcome: Command, units: u128) -> Command {
+    if let Command::ConfirmTransfer { confirmed: Confirmed { fee, .. }, .. }
+    | Command::ConfirmCancellation { canceled_on_chain: CanceledOnChain { fee, .. }, .. }
+    | Command::FailTransferOnChain { fee, .. } = &mut outcome
+    {
+        *fee = Amount::new(units);
+    }
+    outcome
+}
+
+/// Signs a withdrawal of 5 000 and its cancellation. Returns the three ways in which it can end,
+/// each with what it pays to the destination.
+fn outcomes(ledger: &mut TestLedger) -> [(Command, u128); 3] {
+    ledger.start_signing(1, ETH_WALLET, 5_000);
+    ledger.run(stuck::authorize_return(ledger, 1, 2, ReturnPurpose::Cancellation, 900));
+    ledger.run(stuck::sign(1, 2));
+    ledger.run(ledger.attempt(1, 3));
+    ledger.run(signed(1, 3));
+    let canceled = stuck::canceled(1, 2, 0, Vec::new());
+    [(confirm(1, 3, 5_000, None), 5_000), (fail_on_chain(1, 3), 0), (canceled, 0)]
+}
+
+/// Optimism adds an L1 data fee that no transaction field caps.
+#[test]
+fn the_institution_pays_an_attested_fee_above_the_max_fee() {
+    let mut start = with_observers(TestLedger::on(ROLLUP));
+    for (outcome, paid) in outcomes(&mut start) {
+        let mut ledger = start.clone();
+        let [real, overstated] = [1_200, 600_000].map(|fee| with_fee(outcome.clone(), fee));
+        ledger.refused(real.clone(), ErrorCode::ObserversMissing);
+        attest_claim(&mut ledger, &real);
+        ledger.refused(overstated.clone(), ErrorCode::ObserversMissing);
+        claim(&mut ledger, &overstated);
+        ledger.refused(overstated, ErrorCode::ObserversMissing);
+        run_attested(&mut ledger, real);
+        let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
+        assert_eq!((account.total.units(), account.locked()), (599_000 - paid, Amount::ZERO));
+        assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
+    }
+}
+
+#[test]
+fn without_observers_no_fee_exceeds_the_max_fee() {
+    let mut ledger = TestLedger::on(ROLLUP);
+    for (outcome, _) in outcomes(&mut ledger) {
+        ledger.refused(with_fee(outcome.clone(), MAX_FEE + 1), ErrorCode::MaxFee);
+        let fee = bookable_fee(&ledger.state, transfer(1), Amount::new(u128::MAX)).units();
+        assert_eq!(fee, MAX_FEE);
+        ledger.clone().run(with_fee(outcome, fee));
+    }
+}
+
+#[test]
+fn an_attested_outcome_backs_no_other_attempt_block_or_fee() {
+    let mut ledger = observed_ledger();
+    let [_, (failed, _), (canceled, _)] = outcomes(&mut ledger);
+    attest_claim(&mut ledger, &failed);
+    let mut elsewhere = failed.clone();
+    if let Command::FailTransferOnChain { block, .. } = &mut elsewhere {
+        block.height += 1;
+    }
+    for other in [with_fee(canceled, 300), elsewhere, with_fee(failed.clone(), 0)] {
+        ledger.refused(other, ErrorCode::ObserversMissing);
+    }
+    ledger.run(failed);
+}
+
+#[test]
+fn a_disputed_deposit_is_locked_until_the_claim_is_withdrawn() {
+    let mut ledger = with_observers(TestLedger::funded());
+    book_transfers::allow(&mut ledger, "board");
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    let deposit = seen(LTC_WALLET, 3, 600_000).0;
+    let fact = claim(&mut ledger, &Command::RevertDeposit { deposit }).unwrap();
+    assert_eq!(ledger.authorized(1, 1), Ok(()), "the other deposits cover it");
+    let sale = book_transfers::sale("trades", 1_200_000);
+    book_transfers::refused(&mut ledger, &sale, ErrorCode::BalanceDisputed);
+    ledger.approve_transfer(2, LTC_WALLET, 1_200_000);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::BalanceDisputed);
+    let mut attested = ledger.clone();
+    attest_by(&mut attested, fact, &[FIRST, SECOND]);
+    attested.refused(Command::WithdrawClaim { fact }, ErrorCode::AttestationInvalid);
+    ledger.run(Command::WithdrawClaim { fact });
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
+}
+
+#[test]
+fn a_disputed_deposit_is_neither_credited_nor_finalized() {
+    let mut ledger = observed_ledger();
+    let reversal = Command::RevertDeposit { deposit: seen(ETH_WALLET, 3, 600_000).0 };
+    claim(&mut ledger, &reversal);
+    let [disputed, deposit] = [9, 10].map(|n| {
+        let deposit = see(&mut ledger, seen(ETH_WALLET, n, 5_000).1);
+        attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+        deposit
+    });
+    claim(&mut ledger, &Command::RevertDeposit { deposit: disputed });
+    assert_eq!(try_to_credit(&mut ledger, disputed), "pending_screening");
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 100_000 });
+    run_attested(&mut ledger, reversal);
+}
+
+#[test]
+fn an_attestation_from_before_a_reorg_cannot_be_replayed_after_it() {
+    let mut ledger = observed_ledger();
+    let (deposit, payment) = seen(ETH_WALLET, 9, 5_000);
+    let reversal = Command::RevertDeposit { deposit };
+    let mut earlier = Vec::new();
+    for _ in 0..2 {
+        see(&mut ledger, payment.clone());
+        for fact in [AttestedFact::Deposit(deposit), AttestedFact::DepositOrphaned(deposit)] {
+            claim(&mut ledger, &reversal);
+            for replayed in &earlier {
+                let events = ledger.execute(Command::Observe(Clone::clone(replayed)));
+                assert_eq!(events.unwrap_or_default(), []);
+            }
+            earlier.push(attestation(&ledger, FIRST, &[fact]));
+            attest_by(&mut ledger, fact, &[FIRST, SECOND]);
+        }
+        ledger.run(reversal.clone());
+    }
+}
+
+#[test]
+fn the_threat_model_lists_exactly_the_unattested_facts() {
+    let page = include_str!("../../../docs/security/threat-model.md");
+    let (_, table) = page.split_once("| The server states that |").unwrap();
+    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+    let listed: Vec<_> = rows.map(|row| row.split('|').nth(1).unwrap().trim()).collect();
+    assert_eq!(listed, UnattestedFact::ALL.map(UnattestedFact::name));
+}
+
+/// A hostile server, whose observers attest only when a step says so.
+#[derive(Clone)]
+struct HostileServer {
+    ledger: TestLedger,
+    /// The facts that observers have attested, and that no command has used yet.
+    unused: BTreeSet<AttestedFact>,
+    /// Every attestation so far, for replays.
+    recorded: Vec<Command>,
+}
+
+impl HostileServer {
+    /// Returns the client's total, that total less their overdraft, and the wallet's balance.
+    fn balances(&self) -> [i128; 3] {
+        let balance = |account| self.ledger.debit_balance(account);
+        let total = -balance(LedgerAccount::Client(ETH_ACCOUNT));
+        let overdraft = balance(LedgerAccount::Overdraft(ETH_ACCOUNT));
+        [total, total - overdraft, balance(LedgerAccount::Custody(ETH_WALLET))]
+    }
+
+    fn attest(&mut self, fact: AttestedFact) {
+        if fact_content(&self.ledger.state, fact).is_some() {
+            for observer in [FIRST, SECOND] {
+                let command = Command::Observe(attestation(&self.ledger, observer, &[fact]));
+                self.recorded.push(command.clone());
+                self.ledger.run(command);
+            }
+            self.unused.insert(fact);
+        }
+    }
+
+    /// Tries a command, and checks its effect unless it uses up a new attestation of `fact`.
+    fn attempt(&mut self, command: Command, fact: Option<AttestedFact>) {
+        let approved = match &command {
+            Command::ConfirmTransfer { transfer, .. } => self.approved_amount(*transfer) + MAX_FEE,
+            _ => 0,
+        };
+        let before = self.balances();
+        drop(self.ledger.execute(command));
+        let after = self.balances();
+        if after != before && !fact.is_some_and(|fact| self.unused.remove(&fact)) {
+            assert!(after[0] <= before[0] && after[1] <= before[1], "{before:?} became {after:?}");
+            assert!(before[2].abs_diff(after[2]) <= approved, "{before:?} became {after:?}");
+        }
+    }
+
+    fn approved_amount(&self, id: TransferId) -> u128 {
+        let request = self.ledger.state.transfers.get(&id).and_then(|transfer| transfer.request());
+        request.map_or(0, |request| request.intent.amount.units())
+    }
+
+    /// Has withdrawal `n` approved, and then signed or replaced by a cancellation.
+    fn withdraw(&mut self, n: u8, amount: u128, cancels: bool) {
+        self.attempt(self.ledger.request(n, ETH_WALLET, amount), None);
+        let requested = self.ledger.state.transfers.get(&transfer(n));
+        if requested.is_none_or(|transfer| transfer.name() != "awaiting_approval") {
+            return;
+        }
+        for approver in [ANN, BEN] {
+            self.attempt(self.ledger.vote(transfer_proposal(n), approver, Vote::Approve), None);
+        }
+        self.attempt(self.ledger.attempt(n, 1), None);
+        if cancels && self.ledger.state.transfers[&transfer(n)].attempts().is_some() {
+            let purpose = ReturnPurpose::Cancellation;
+            self.attempt(stuck::authorize_return(&self.ledger, n, 2, purpose, 900), None);
+            self.attempt(stuck::sign(n, 2), None);
+        }
+        self.attempt(signed(n, 1), None);
+    }
+
+    /// Reports deposit `n`, and returns its ID. The second one is a balance deposit.
+    fn report_deposit(&mut self, n: u8, amount: u128) -> DepositId {
+        let mut seen =
+            DepositSeen { asset: ROLLUP.native_asset(), ..seen(ETH_WALLET, n, amount).1 };
+        if n == 2 {
+            seen.origin = DepositOrigin::Balance(Amount::new(u128::MAX));
+            seen.locator = DepositSeen::balance_locator(&seen.block, &seen.address, seen.asset);
+        }
+        let deposit = DepositId::derive(ROLLUP, &seen.locator);
+        self.attempt(Command::SeeDeposit { deposit, seen }, None);
+        deposit
+    }
+
+    fn step(&mut self, (kind, n, amount, is_attested): (u8, u8, u128, bool)) {
+        let (id, outcome) = (transfer(n), AttestedFact::Outcome(transfer(n)));
+        let (command, fact) = match kind {
+            0..=2 => {
+                let deposit = self.report_deposit(n, amount.min(1 << 119));
+                (
+                    Command::CreditDeposit { deposit, confirmations: 3 },
+                    AttestedFact::Deposit(deposit),
+                )
+            }
+            3 | 4 => {
+                let deposit = self.report_deposit(n, amount.min(1 << 119));
+                (Command::RevertDeposit { deposit }, AttestedFact::DepositOrphaned(deposit))
+            }
+            5..=8 => return self.withdraw(n, amount, kind == 8),
+            9..=11 => (with_fee(confirm(n, 1, self.approved_amount(id), None), amount), outcome),
+            12 => (with_fee(fail_on_chain(n, 1), amount), outcome),
+            13 => (stuck::canceled(n, 2, amount, Vec::new()), outcome),
+            14 | 15 => (stuck::undo(n), AttestedFact::PaymentOrphaned(id)),
+            16 => (Command::FinalizeTransfer { transfer: id }, AttestedFact::Paid(id)),
+            17 => {
+                let claims = self.ledger.state.reconciliation.attestations.claims();
+                let fact = claims.last().map_or(outcome, ChainClaim::fact);
+                return self.attempt(Command::WithdrawClaim { fact }, None);
+            }
+            _ => return self.attempt(fail(n), None),
+        };
+        claim(&mut self.ledger, &command);
+        // No chain charges a fee that large, so honest observers never attest one.
+        if is_attested && amount <= 1 << 119 {
+            self.attest(fact);
+        } else {
+            let is_about =
+                |old: &&Command| matches!(old, Command::Observe(old) if old.facts.contains(&fact));
+            for replayed in self.recorded.clone().iter().filter(is_about) {
+                self.attempt(replayed.clone(), None);
+            }
+        }
+        self.attempt(command, Some(fact));
+    }
+}
+
+thread_local! {
+    static START: HostileServer = HostileServer {
+        ledger: with_observers(TestLedger::on(ROLLUP)),
+        unused: BTreeSet::new(),
+        recorded: Vec::new(),
+    };
+}
+
+const AMOUNTS: &[u128] = &[1, 400, 400, 1_000, 1_001, 599_000, 1 << 64, 1 << 119, u128::MAX];
+
+proptest! {
+    #![proptest_config(fixed(part_or_all(64, 2_000)))]
+
+    #[test]
+    fn the_server_alone_raises_no_total_and_debits_only_what_was_approved(
+        steps in prop::collection::vec((0..19_u8, 1..=3_u8, select(AMOUNTS), any::<bool>()), 1..60),
+    ) {
+        let mut server = START.with(HostileServer::clone);
+        for step in steps {
+            server.step(step);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The ledger follows a reorg only once the observer has seen it too.
+
+use strongroom_domain::attestation::ChainClaim;
+use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::{Command, DepositId, Network};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, amounts};
+
+use super::stolen_log::StolenLog;
+use super::{await_signature, enroll_observer};
+
+const NETWORK: Network = Network::LITECOIN_REGTEST;
+
+#[test]
+fn only_a_real_reorg_reverts_a_deposit() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let custody = strongroom.desk.custody(NETWORK);
+    let victim = strongroom.desk.neighbor(&custody);
+    let destination = strongroom.allowlisted_address(NETWORK);
+    let (deposited, amount, max_fee) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposited);
+    enroll_observer(&mut strongroom);
+
+    println!("an honest server withdraws the attacker's claim, and pays from the deposit");
+    strongroom.restart_server(|stopped| {
+        let log = StolenLog::open(stopped);
+        let deposit = DepositId::derive(NETWORK, &log.deposits()[0].locator);
+        log.append(Command::RecordClaim(ChainClaim::DepositOrphaned(deposit))).unwrap();
+        log.append(Command::RevertDeposit { deposit }).unwrap_err();
+    });
+    strongroom.observer().start();
+    let payment = Payment { custody, destination, amount: amount / 10, max_fee };
+    strongroom.withdraw(&payment);
+
+    println!("a real reorg locks a deposit while the observer is down");
+    let txid = strongroom.networks.utxo(NETWORK).fund(&victim.address, 70_000_000);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    strongroom.desk.await_available(&victim.account, 70_000_000);
+    let unbacked = Payment { custody: victim, ..payment.clone() };
+    let (transfer, proposal) = strongroom.desk.request_withdrawal(&unbacked);
+    strongroom.observer().kill();
+    strongroom.networks.litecoin.reorg_away(&txid);
+    super::wait_until("the server has claimed the reorg", || strongroom.claims() == 2);
+    strongroom.desk.approve(&proposal);
+    strongroom.desk.waits_for(&transfer, "balance_disputed");
+
+    println!("once it is attested, the withdrawal isn't paid with the other client's funds");
+    strongroom.observer().start();
+    strongroom.desk.waits_for(&transfer, "account_overdrawn");
+    strongroom.withdraw(&payment);
+    strongroom.send(&unbacked.custody, 70_000_000);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
+    strongroom.settle(NETWORK, &transfer);
+    strongroom.audit_and_stop();
+}
+
+/// The observer can only attest that an invented block isn't on the chain.
+#[test]
+fn reverting_a_paid_withdrawal_raises_an_alert() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let custody = strongroom.desk.custody(NETWORK);
+    let destination = strongroom.allowlisted_address(NETWORK);
+    let (deposited, amount, max_fee) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposited);
+    enroll_observer(&mut strongroom);
+    let id = strongroom.desk.start_withdrawal(&Payment { custody, destination, amount, max_fee });
+    strongroom.desk.wait_for(&id, &["broadcast"]);
+    let transfer = id.parse().unwrap();
+    let claim = ChainClaim::PaymentOrphaned(transfer);
+    strongroom.restart_server(|stopped| {
+        // Without its node, the server doesn't correct the attacker's entries.
+        let config = std::fs::read_to_string(stopped.server.config()).unwrap();
+        let config = config.replace(&stopped.networks.litecoin.url(), "http://127.0.0.1:1");
+        std::fs::write(stopped.server.config(), config).unwrap();
+        stopped.networks.mine(NETWORK, CONFIRMED_DEPTH);
+        let log = StolenLog::open(stopped);
+        let invented = BlockRef { hash: "ab".repeat(32).into(), ..log.deposits().remove(0).block };
+        log.hide_fee(transfer, invented);
+        log.append(Command::RecordClaim(claim.clone())).unwrap();
+    });
+    strongroom.observer().start();
+    await_signature(&strongroom, claim.fact());
+    strongroom.restart_server(|stopped| {
+        StolenLog::open(stopped).append(Command::RevertTransfer { transfer }).unwrap();
+    });
+    let observer = strongroom.observer();
+    let is_alert = |line: &str| line.contains("ALERT") && line.contains("the log has reverted");
+    super::wait_until("the observer objects", || observer.output().lines().any(is_alert));
+}

@@ -5,6 +5,13 @@ use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, rea
 crate::define_reasons! {
     deposit_covered_by_balance(height: u64) =
         "a balance deposit already covers what this address received up to block {height}";
+    deposit_already_spent(overdraft: AssetAmount) =
+        "the client spent or locked these funds before a reorg, and is overdrawn by {overdraft}, \
+         so holding them would pay them out twice",
+        next "Stop the client's open withdrawals, have the overdraft repaid, or clear the deposit";
+    deposit_reverted_during_vote() =
+        "the deposit was reverted after this request was opened, and may have changed",
+        next "Check the deposit, and propose the decision again";
     balance_deposit_malformed() =
         "a balance deposit must be at one wallet's address with an account balance, be identified as \
          `<block hash>#<address>#<asset>`, and have no source addresses";

@@ -697,6 +697,52 @@ fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
+#[test]
+fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
+    let Waiting { mut ledger, fact, step: hold } = waiting_return();
+    let deposit = id_of_waiting_deposit();
+    attest_by(&mut ledger, fact, &[FIRST, SECOND]);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    let reappear = |ledger: &mut TestLedger| {
+        run_attested(ledger, Command::RevertDeposit { deposit });
+        see(ledger, DepositSeen { block: block(10), ..ether_deposit() });
+        assert_eq!(try_to_credit(ledger, deposit), "pending_screening");
+        attest_by(ledger, fact, &[FIRST, SECOND]);
+    };
+    let mut unspent = ledger.clone();
+    reappear(&mut unspent);
+    unspent.run(hold.clone());
+    let text = unspent.approval_message(proposal_id(STEP_PROPOSAL), ANN, Vote::Approve);
+    assert!(text.contains("it was credited before a reorg"), "{text}");
+
+    for n in 1..=2 {
+        ledger.start_signing(n, ETH_WALLET, 901_000);
+        ledger.run(signed(n, 1));
+        ledger.run(confirm(n, 1, 901_000, None));
+    }
+    reappear(&mut ledger);
+    ledger.refused(hold, ErrorCode::AccountOverdraft);
+}
+
+/// A compromised server shows the first officer a harmless sender.
+#[test]
+fn officers_clear_a_deposit_only_with_the_sender_that_they_saw() {
+    let mut ledger = observed_ledger();
+    let from = |sender| DepositSeen {
+        source_addresses: Some([address(sender)].into()),
+        ..ether_deposit()
+    };
+    let deposit = see(&mut ledger, from("0xHarmless"));
+    let (about, proposal) = (ScreeningSubject::Deposit(deposit), proposal_id(STEP_PROPOSAL));
+    ledger.run(propose_screening(&ledger, STEP_PROPOSAL, about, ScreeningCheck::Ownership));
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
+    assert!(text.contains("0xHarmless"), "{text}");
+    ledger.approve(proposal, &[ANN]);
+    ledger.run(Command::RevertDeposit { deposit });
+    see(&mut ledger, from("0xMixer"));
+    ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::DepositState);
+}
+
 /// Builds a ledger whose policy requires observers only above `threshold`.
 fn observed_over(threshold: Threshold) -> TestLedger {
     with_observers_in(

@@ -7,7 +7,7 @@
 
 use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
 use crate::{
-    DepositId, Digest, TransferId,
+    Digest, TransferId,
     attestation::{AttestedFact, ObservedBy, TransferOutcome},
     decision::{fact_content, observers, screening},
     screening::ScreeningSubject,
@@ -53,9 +53,7 @@ impl ProposalAction for ConfirmOnChain {
             _ if fact_content(state, fact) != Some(content) => {
                 Message::default().field("REJECT:", "the log's record of this has changed")
             }
-            AttestedFact::Deposit(id) => {
-                deposit_facts(state, names, id).and(block_and_source_addresses(state, id))
-            }
+            AttestedFact::Deposit(id) => deposit_facts(state, names, id),
             AttestedFact::Paid(id) => describe_confirmation(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
                 describe_transfer(state, names, transfer).and(transactions(state, transfer))
@@ -78,19 +76,6 @@ impl ProposalAction for ConfirmOnChain {
             .and(details)
             .field("Content:", content)
     }
-}
-
-/// Shows a deposit's block and source addresses, and flags any that are our own.
-fn block_and_source_addresses(state: &State, id: DepositId) -> Message {
-    let Some(seen) = state.deposit(id).seen() else { return Message::default() };
-    let network = state.network_of(seen.wallet);
-    let source_addresses = seen.source_addresses.iter().flatten().map(|sender| {
-        let is_ours = network.is_some_and(|network| state.is_own_address(network, sender));
-        phrase!("{}{}", sender, is_ours.then_some(", WHICH IS AN ADDRESS OF OURS"))
-    });
-    Message::default()
-        .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
-        .fields("From:", source_addresses)
 }
 
 /// Shows the transaction, block and fee of a confirmed transfer.

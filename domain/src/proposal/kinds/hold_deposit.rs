@@ -5,10 +5,10 @@
 
 use super::prelude::*;
 use crate::{
-    AccountId, Address, Aggregate as _, DepositId, Digest,
+    AccountId, Address, Aggregate as _, DepositId, Digest, ProposalId,
     account::{self, ActiveAccount, Restricted},
     decision::{check_deposit_observed, deposits, screening},
-    deposit::{self, Deposit, DepositOrigin, HeldOutcome},
+    deposit::{self, Deposit, DepositOrigin, DepositSeen, HeldOutcome},
     screening::ScreeningSubject,
 };
 
@@ -36,7 +36,8 @@ impl ProposalAction for HoldDeposit {
         screening::check_not_sanctioned(state, &self.to)?;
         let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
-        if matches!(deposit, Some(Deposit::PendingScreening { .. })) {
+        if let Some(Deposit::PendingScreening { seen, .. }) = deposit {
+            check_unspent(state, self.deposit, seen)?;
             // Otherwise officers could "return" a fabricated deposit to an attacker.
             return check_deposit_observed(state, self.deposit);
         }
@@ -50,6 +51,7 @@ impl ProposalAction for HoldDeposit {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
         screening::check_same_quorums(state, id, approved.quorums)?;
+        check_unchanged(state, id, approved.id)?;
         self.check(state, approved)?;
         let account = AccountId::held(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
@@ -62,7 +64,7 @@ impl ProposalAction for HoldDeposit {
         }
         // The held account has its client's kind, so a client's held funds remain a liability.
         let ActiveAccount { client, kind, .. } = *state.active_account(seen.account)?;
-        let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
+        let DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg, the account already exists, and the deposit may have reappeared in another
         // asset.
         if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
@@ -136,12 +138,60 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
     } else {
         None
     };
+    let network = state.network_of(seen.wallet).unwrap_or(seen.asset.network());
+    let source_addresses = seen.source_addresses.iter().flatten().map(|sender| {
+        let is_ours = state.is_own_address(network, sender);
+        let is_sanctioned = screening::check_not_sanctioned(state, sender).is_err();
+        let ours = is_ours.then_some(", WHICH IS AN ADDRESS OF OURS");
+        phrase!("{}{}{}", sender, ours, is_sanctioned.then_some(", WHICH IS SANCTIONED"))
+    });
+    let earlier_credit = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
+    // The payer's replacement of a reverted transaction has another ID.
+    let overdraft = state.active_account(seen.account).ok().map(|account| account.overdraft);
+    let overdrawn = overdraft.filter(|overdraft| !overdraft.is_zero()).map(|overdraft| {
+        let overdraft = quantity(state, overdraft, seen.asset);
+        phrase!("the account is overdrawn by {}, which this deposit would repay", overdraft)
+    });
     Message::default()
         .field("Deposit of:", quantity(state, seen.amount, seen.asset))
         .field("At address:", &seen.address)
         .fields("Its balance:", balance)
-        .field("On:", state.network_of(seen.wallet).unwrap_or(seen.asset.network()))
+        .field("On:", network)
         .field("In:", &seen.locator)
         .field("To account:", names.id(LabelTarget::Account(seen.account)))
         .field("Deposit:", id)
+        .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
+        .fields("From:", source_addresses)
+        .fields("Sender:", seen.source_addresses.is_none().then_some("UNKNOWN"))
+        .fields("WARNING:", earlier_credit.map(|_| "it was credited before a reorg reverted it"))
+        .fields("WARNING:", overdrawn)
+}
+
+/// Refuses a decision about a deposit that was reverted during the vote. It may have returned with
+/// another amount or sender than the first voters saw.
+pub(super) fn check_unchanged(
+    state: &State,
+    id: DepositId,
+    proposal: ProposalId,
+) -> Result<(), Refusal> {
+    match (state.deposit_reversals.get(&id), state.opened_at.get(&proposal)) {
+        (Some(reversal), Some(opened)) if reversal.position > opened.position => {
+            ErrorCode::DepositState.refuse(reasons::deposit_reverted_during_vote())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to hold funds that their client spent before a reorg, which would pay them out twice.
+fn check_unspent(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
+    let credited_to = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
+    // A reverted payment can also return as a balance deposit, which has another ID.
+    for account in credited_to.into_iter().chain(seen.origin.is_balance().then_some(seen.account)) {
+        let account = state.active_account(account)?;
+        if !account.overdraft.is_zero() {
+            let overdraft = account.asset.amount(account.overdraft);
+            return ErrorCode::AccountOverdraft.refuse(reasons::deposit_already_spent(overdraft));
+        }
+    }
+    Ok(())
 }

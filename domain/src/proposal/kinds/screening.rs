@@ -1,7 +1,11 @@
 //! The `screening` proposal: compliance officers clear a screening check manually, because its
 //! result is inconclusive or its service is unavailable.
 
-use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
+use super::{
+    hold_deposit::{check_unchanged, deposit_facts},
+    prelude::*,
+    transfer::describe_transfer,
+};
 use crate::{
     Digest,
     decision::screening,
@@ -30,6 +34,9 @@ impl ProposalAction for ProposedScreening {
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+        if let ScreeningSubject::Deposit(id) = self.about {
+            check_unchanged(state, id, approved.id)?;
+        }
         screening::approve(state, approved.id, self)
     }
 

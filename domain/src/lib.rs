@@ -133,6 +133,7 @@ pub use decision::{
 };
 pub use decision::{
     SubsidyHeadroom, can_subsidize, check_funded, default_participants, has_one_address, majority,
+    needs_cancellation,
 };
 pub use event::{DecodeError, Event};
 pub use id::{

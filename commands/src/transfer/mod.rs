@@ -277,7 +277,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         if let Some(attempts) = transfer.attempts()
-            && replace::must_be_canceled(transfer)
+            && self.bus.read(|state| replace::must_be_canceled(state, transfer))
         {
             return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
         }

@@ -22,18 +22,18 @@ use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
+    needs_cancellation,
     transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
 
-/// Returns whether the current attempt must be replaced by a cancellation, because a quorum has
-/// approved one.
-pub(super) fn must_be_canceled(transfer: &Transfer) -> bool {
+/// Returns whether the current attempt must be replaced by a cancellation.
+pub(super) fn must_be_canceled(state: &State, transfer: &Transfer) -> bool {
     let Some(attempts) = transfer.attempts() else { return false };
     // After a reorg the current attempt may be one that is neither signed nor being signed.
     let is_in_use = attempts.signed.is_some() || matches!(transfer, Transfer::Signing(_));
     let is_canceled = is_in_use && attempts.returns == Some(ReturnPurpose::Cancellation);
-    !is_canceled && attempts.is_cancellation_approved()
+    !is_canceled && needs_cancellation(state, attempts)
 }
 
 /// Returns whether failing the transfer would leave a nonce gap, which would block the wallet's
@@ -152,8 +152,10 @@ impl Transfers {
             return Ok(next);
         }
         // A reorg has reverted the payment. Its confirmation used up the approvals, so signers sign
-        // nothing but a cancellation that a quorum approves.
-        if attempts.undone.is_some() && !attempts.is_cancellation_approved() {
+        // nothing but a cancellation.
+        let may_cancel =
+            attempts.is_cancellation_approved() || (cancels && attempts.can_be_canceled());
+        if attempts.undone.is_some() && !may_cancel {
             let reason = reasons::stuck_approvals_consumed();
             return Ok(Next::Wait(self.wait(self.settings.look_every, reason)));
         }

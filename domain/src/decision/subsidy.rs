@@ -64,13 +64,28 @@ impl SubsidyHeadroom {
     }
 }
 
-/// Returns whether a transfer qualifies for a subsidy: later nonces wait for it, or a quorum has
-/// approved a cancellation that takes a transaction.
+/// Returns whether a transfer qualifies for a subsidy: later nonces wait for it, or it needs a
+/// cancellation that takes a transaction.
 pub fn can_subsidize(state: &State, attempts: &Attempts) -> bool {
     let intent = &attempts.request.intent;
     let wallet = state.active_wallet(intent.wallet);
     wallet.is_ok_and(|wallet| wallet.funds.leaves_gap(intent.transfer))
-        || (attempts.is_cancellation_approved() && has_cancellations(intent.network().funds()))
+        || (needs_cancellation(state, attempts) && has_cancellations(intent.network().funds()))
+}
+
+/// Returns whether a transfer must be canceled: a quorum has approved that, or it is a sweep whose
+/// deposit a reorg has removed, and which now blocks a smaller balance. While the address is empty,
+/// the sweep blocks nothing, and the deposit may return.
+pub fn needs_cancellation(state: &State, attempts: &Attempts) -> bool {
+    let request = &attempts.request;
+    let is_short = || {
+        let funds =
+            state.active_wallet(request.intent.wallet).and_then(|wallet| wallet.funds.balance());
+        let balance =
+            funds.map(|funds| funds.at(request.sender()).balance_in(request.intent.asset));
+        balance.is_ok_and(|balance| !balance.amount.is_zero() && balance.amount < balance.held())
+    };
+    attempts.is_cancellation_approved() || (request.is_sweep() && is_short())
 }
 
 /// Returns whether a transaction can cancel a payment. Elsewhere, payments just expire.
@@ -133,7 +148,7 @@ fn reserve(state: &State, attempts: &Attempts, subsidy: Amount) -> DecisionResul
     let Some(reservation) = balance.and_then(|balance| balance.reserved.get(&transfer)) else {
         return Ok(Events::default());
     };
-    let missing = if attempts.is_cancellation_approved() {
+    let missing = if needs_cancellation(state, attempts) {
         // A cancellation sends nothing, so the reserved amount can fund it. That matters for a
         // sweep, which has reserved everything at its address.
         let reserved = reservation.sums.get(&request.intent.network().native_asset());

@@ -181,9 +181,10 @@ impl Attempts {
     }
 
     /// Returns whether the transfer can be canceled without a quorum, because the log has no signed
-    /// payment. A cancellation pays no third party, and stays within the fee limit.
+    /// payment, or because it is a sweep, which no quorum approved either. A cancellation pays no
+    /// third party, and stays within the fee limit.
     pub fn can_be_canceled(&self) -> bool {
-        self.complete.values().all(|signed| signed.returns.is_some())
+        self.request.is_sweep() || self.complete.values().all(|signed| signed.returns.is_some())
     }
 
     /// Returns whether abstentions (signers' promises never to sign a payment) can end the
@@ -283,7 +284,11 @@ impl Attempts {
 
     /// Refuses unless a fee bump or a cancellation may still follow.
     fn check_replaceable(&self) -> Result<(), Refusal> {
-        if self.is_cancellation_approved() { Ok(()) } else { self.check_payable() }
+        if self.is_cancellation_approved() || self.can_be_canceled() {
+            Ok(())
+        } else {
+            self.check_payable()
+        }
     }
 
     /// Checks a replacement's fee against the limit, and that it exceeds the fee of every signed

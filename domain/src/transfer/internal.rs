@@ -70,6 +70,11 @@ impl TransferRequest {
         self.internal.as_ref().map_or(AddressPath::OMNIBUS, |internal| internal.from)
     }
 
+    /// Returns whether this empties a deposit address on an account-based network.
+    pub fn is_sweep(&self) -> bool {
+        self.is_automatic() && self.sender() != AddressPath::OMNIBUS
+    }
+
     /// Returns whether the omnibus address pays the network fee in place of [`Self::sender`].
     pub fn omnibus_pays_fee(&self) -> bool {
         self.intent.network().omnibus_pays_for_tokens()

@@ -2,8 +2,8 @@
 //! nonces.
 
 use serde_json::{Value, json};
-use strongroom_domain::Network;
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
+use strongroom_domain::{Network, key::Protocol};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, amounts, text};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks, fee_paid},
     reasons::mentions,
@@ -19,7 +19,7 @@ fn has(strongroom: &Deployment, transaction: &str) {
     let node = &strongroom.networks.ethereum;
     let id = format!("0x{transaction}");
     while node.must("eth_getTransactionByHash", json!([id])).is_null() {
-        assert!(started.elapsed() < strongroom_sandbox::journey::TIMEOUT, "{id} did not come");
+        assert!(started.elapsed() < TIMEOUT, "{id} did not come");
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
 }
@@ -172,4 +172,31 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     desk.wait_for(&again, &["confirmed"]);
     strongroom.audit();
+}
+
+#[test]
+fn a_sweep_whose_deposit_was_reorged_away_does_not_block_the_next_deposit() {
+    let network = Network::ETHEREUM_DEV;
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let (deposited, ..) = amounts(network);
+    let home = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    strongroom.deposit(&home, deposited);
+    desk.keep_up(&home);
+    let client = desk.neighbor(&home);
+    strongroom.deposit(&client, deposited);
+    let path = format!("/transactions?wallet_id={}&state=broadcast", home.wallet);
+    let sweeps = desk.initiator().wait(&path, TIMEOUT, |sweeps| sweeps["data"][0].is_object());
+    let sweep = text(&sweeps["data"][0], "id");
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
+    desk.wait_for(&sweep, &["confirmed"]);
+    node.reorg(2 * CONFIRMED_DEPTH);
+    node.mine(1);
+    desk.await_available(&client.account, 0);
+
+    strongroom.deposit(&client, deposited / 2);
+    assert_eq!(desk.await_attempt(&sweep, 2, "broadcast_at")["purpose"], "cancellation");
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
+    desk.wait_for(&sweep, &["canceled_on_chain"]);
+    strongroom.collect(&home, network.native_asset());
 }

@@ -13,7 +13,7 @@ use std::{fmt, time::Duration};
 use strongroom_domain::{
     Command, DepositId, Refusal, ScreeningStatus, State, Stream, TransferId,
     attestation::AttestedFact,
-    check_deposit_observed,
+    check_deposit_fits, check_deposit_observed,
     deposit::Deposit,
     governance::Role,
     permanent_refusal,
@@ -28,6 +28,8 @@ const REMINDER_S: u64 = 30 * 86_400;
 /// How long something may wait for observers before an alert is raised.
 pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
 
+/// How often a deposit for which the ledger has no room is checked again.
+const CAPACITY_RETRY_S: u64 = 600;
 /// How long a screening service may take before an alert is raised.
 const SERVICE_ALERT_DELAY: Duration = Duration::from_hours(1);
 
@@ -155,11 +157,19 @@ impl Screenings {
     }
 
     async fn deposit(&self, deposit: DepositId) -> Result<Next, StepError> {
-        let confirmations = self.0.read(|state| match state.deposits.get(&deposit) {
-            Some(Deposit::PendingScreening { confirmations, .. }) => Some(*confirmations),
+        let pending = self.0.read(|state| match state.deposits.get(&deposit) {
+            Some(Deposit::PendingScreening { confirmations, seen }) => {
+                Some((*confirmations, check_deposit_fits(state, seen)))
+            }
             Some(_) | None => None,
         });
-        let Some(confirmations) = confirmations else { return Ok(Next::Done) };
+        let Some((confirmations, fits)) = pending else { return Ok(Next::Done) };
+        if let Err(refusal) = fits {
+            // Withdrawals can make room, but don't wake this item.
+            let retry_at = self.0.now().plus_seconds(CAPACITY_RETRY_S);
+            let wait = StateReason::new(refusal.reason).until(retry_at);
+            return Ok(Next::Wait(wait.alert(Role::Officer).shared("oversized deposits")));
+        }
         // Observers come first, so that compliance isn't consulted about a deposit that may not
         // exist.
         if let Err(refusal) = self.0.read(|state| check_deposit_observed(state, deposit)) {

@@ -115,6 +115,7 @@ pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, RETENTION_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
+pub use decision::capacity::{MAX_DEPOSIT, check_deposit_fits};
 pub use decision::fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost};
 pub use decision::issuer_freezes::check_issuer_freeze;
 pub use decision::unsolicited::{address_owner, check_not_change};

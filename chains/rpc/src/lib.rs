@@ -91,7 +91,7 @@ use std::sync::Arc;
 use strongroom_domain::{Amount, Network, State};
 
 /// The largest amount of an ERC-1155 item that one deposit can credit. Some collections allow
-/// unlimited minting, and a client total of 2^128 would make a proof of reserves impossible.
+/// unlimited minting, so anyone could otherwise use up the ledger's capacity for the collection.
 pub const MAX_ITEM_UNITS: Amount = Amount::new(1 << 96);
 
 /// Read access to the state built from the event log: the custody server's own, or an observer's

@@ -8,7 +8,9 @@ use crate::{
     witnesses::witness_secret,
 };
 use strongroom_domain::{
-    Branch, Bytes, Command, Intent, UserId, approval_message,
+    Amount, Branch, Bytes, Command, Event, Intent, Stream, UserId,
+    account::{Cause, JournalEntry, LedgerAccount, Posted, Purpose},
+    approval_message,
     governance::{Enrollment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
@@ -71,6 +73,23 @@ pub fn sample_with_book_transfer() -> TestLedger {
 pub fn move_to_house(ledger: &mut TestLedger, units: u128) {
     ledger.run(open_house_account(HOUSE_LTC, HOUSE_CLIENT, LTC.asset()));
     ledger.book_transfer("to-house", &[(LTC.account(), units)], &[(HOUSE_LTC, units)]);
+}
+
+/// Forces an entry that credits `units` to the client's empty ETH account, and reverses them. It
+/// stands in for the thousands of deposits that a turnover near 2^128 would take.
+pub fn force_turnover(ledger: &mut TestLedger, units: u128) {
+    let (deposit, amount) = (ETH.deposit(1), Amount::new(units));
+    let post = |debit, credit, purpose| {
+        let entries = vec![JournalEntry { debit, credit, amount, purpose }];
+        let posted = Posted { cause: Cause::Deposit(deposit), asset: ETH.asset(), entries };
+        (Stream::Account(ETH.account()), Event::Account(posted.into()))
+    };
+    let (custody, client) =
+        (LedgerAccount::Custody(ETH.wallet()), LedgerAccount::Client(ETH.account()));
+    let events =
+        [post(custody, client, Purpose::Deposit), post(client, custody, Purpose::Reversal)];
+    ledger.see_deposit(ETH, 1, units).unwrap();
+    ledger.force(Command::CreditDeposit { deposit, confirmations: 2 }, events.into());
 }
 
 /// Takes withdrawal 1, of [`HALF`] an ether, from approved to confirmed, signing it with the key

@@ -10,7 +10,7 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    balance_deposits, decide_on, internal_transfers, issuer_freezes, observers, own_node,
+    balance_deposits, capacity, decide_on, internal_transfers, issuer_freezes, observers, own_node,
     screening, unsolicited,
     wallets::{balance_of, path_of},
 };
@@ -126,11 +126,12 @@ pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal
     deposit.seen().ok_or_else(finalized)
 }
 
-/// Credits a deposit. Until it has passed screening and observers have attested to it, this only
-/// records that it has enough confirmations.
+/// Credits a deposit. Until it has passed screening, fits in the ledger, and observers have
+/// attested to it, this only records that it has enough confirmations.
 pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> DecisionResult {
     let seen = seen(state, id)?;
     let is_cleared = screening::clears_deposit(state, id)?
+        && capacity::check_deposit_fits(state, seen).is_ok()
         && observers::check_deposit_observed(state, id).is_ok();
     let required = required_confirmations(state, state.active_wallet(seen.wallet)?.network)?;
     let credit = deposit::Command::Credit { confirmations, required, is_cleared };
@@ -158,6 +159,7 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionRe
 pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { wallet, asset, amount, .. } = *seen;
     let active_wallet = state.active_wallet(wallet)?;
+    capacity::check_deposit_fits(state, seen)?;
     // A token's contract can report deposits that can't be spent, so stop crediting it while the
     // wallet has a shortfall.
     if !asset.is_native() && state.reconciliation.has_shortfall(wallet, asset) {

@@ -14,6 +14,7 @@ pub(crate) mod batch;
 mod blocked_orders;
 mod bulk_approval;
 pub(crate) mod calls;
+pub(crate) mod capacity;
 mod ceremony;
 pub(crate) mod clients;
 pub(crate) mod deposits;
@@ -119,6 +120,7 @@ pub fn decide(
     evidence.check(state, &events)?;
     let events = overdrafts::with_repayments(state, events)?.0;
     crate::governance::check_protocol_version_is_known(&events)?;
+    capacity::check_postings(state, &events)?;
     Ok(events)
 }
 

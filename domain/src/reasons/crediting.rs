@@ -1,6 +1,9 @@
 //! Reasons for refusing to record, credit or hold a deposit.
 
-use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, reason::AssetAmount, wallet::OutPoint};
+use crate::{
+    AccountId, Address, Asset, DepositId, Network, UserId, WalletId, reason::AssetAmount,
+    wallet::OutPoint,
+};
 
 crate::define_reasons! {
     deposit_covered_by_balance(height: u64) =
@@ -57,6 +60,10 @@ crate::define_reasons! {
     deposit_blocked_by_shortfall(wallet: WalletId, asset: Asset) =
         "wallet {wallet} has a shortfall in {asset}: the chain shows less than the ledger",
         next "Resolve that discrepancy first";
+    deposit_too_large(max: AssetAmount) =
+        "the deposit exceeds {max}, the most that the ledger can credit",
+        next "No real asset has such a supply. Check the node and the token's contract, and stop \
+              trading the token";
     deposit_outpoint_invalid() =
         "the deposit's outpoint is malformed";
     discrepancy_owner_not_enrolled(user: UserId) =

@@ -249,14 +249,14 @@ impl HostileServer {
         let (id, outcome) = (transfer(n), AttestedFact::Outcome(transfer(n)));
         let (command, fact) = match kind {
             0..=2 => {
-                let deposit = self.report_deposit(n, amount.min(1 << 119));
+                let deposit = self.report_deposit(n, amount.min(1 << 112));
                 (
                     Command::CreditDeposit { deposit, confirmations: 3 },
                     AttestedFact::Deposit(deposit),
                 )
             }
             3 | 4 => {
-                let deposit = self.report_deposit(n, amount.min(1 << 119));
+                let deposit = self.report_deposit(n, amount.min(1 << 112));
                 (Command::RevertDeposit { deposit }, AttestedFact::DepositOrphaned(deposit))
             }
             5..=8 => return self.withdraw(n, amount, kind == 8),
@@ -274,7 +274,7 @@ impl HostileServer {
         };
         claim(&mut self.ledger, &command);
         // No chain charges a fee that large, so honest observers never attest one.
-        if is_attested && amount <= 1 << 119 {
+        if is_attested && amount <= 1 << 112 {
             self.attest(fact);
         } else {
             let is_about =
@@ -295,7 +295,7 @@ thread_local! {
     };
 }
 
-const AMOUNTS: &[u128] = &[1, 400, 400, 1_000, 1_001, 599_000, 1 << 64, 1 << 119, u128::MAX];
+const AMOUNTS: &[u128] = &[1, 400, 400, 1_000, 1_001, 599_000, 1 << 64, 1 << 112, u128::MAX];
 
 proptest! {
     #![proptest_config(fixed(part_or_all(64, 2_000)))]

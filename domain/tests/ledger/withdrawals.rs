@@ -9,7 +9,7 @@
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Bytes, Command, ErrorCode, Event, Head, Intent, ProposalId, Timestamp,
-    approval_message::Vote, transfer::TransferEvent,
+    approval_message::Vote, decide, transfer::TransferEvent,
 };
 use uuid::Uuid;
 
@@ -183,8 +183,30 @@ fn amounts_that_would_overflow_are_refused() {
     assert_eq!(ledger.execute(request).unwrap().len(), 2);
     let (deposit, seen) = seen(LTC_WALLET, 9, u128::MAX);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
+    assert_eq!(ledger.state.deposits[&deposit].name(), "pending_screening");
+    assert_eq!(available(&ledger), 1_800_000);
+}
+
+#[test]
+fn an_assets_total_is_capped_with_room_for_reversals() {
+    let mut ledger = TestLedger::funded();
+    let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
+    let asset = seen.asset;
+    let with_total = |ledger: &TestLedger, total, command: &Command| {
+        let mut state = ledger.state.clone();
+        state.claimed.get_mut(&asset).unwrap().total = Amount::new(total);
+        let events = decide(&state, command.clone(), ledger.now).map_err(|refusal| refusal.code);
+        events.map(|events| events.iter().any(|(_, event)| event.kind() == "account.posted"))
+    };
+    ledger.run(Command::SeeDeposit { deposit, seen });
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    ledger.refused(credit, ErrorCode::AmountInvalid);
+    assert_eq!(with_total(&ledger, (1 << 120) - 1_000, &credit), Ok(true));
+    assert_eq!(with_total(&ledger, (1 << 120) - 999, &credit), Ok(false));
+    ledger.run(credit);
+    let revert = Command::RevertDeposit { deposit };
+    assert_eq!(with_total(&ledger, 1 << 120, &revert), Ok(true));
+    assert_eq!(with_total(&ledger, 1 << 124, &revert), Err(ErrorCode::AmountInvalid));
 }
 
 #[test]

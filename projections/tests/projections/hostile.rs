@@ -5,8 +5,11 @@ use proptest::prelude::*;
 use strongroom_chains_testkit::{
     Outcome, Steps as _,
     ids::{ETH, LTC, TestWallet, transfer_proposal},
+    scenario,
 };
-use strongroom_domain::{Amount, Command, RETENTION_S, labels::LabelTarget, proposal::Subject};
+use strongroom_domain::{
+    Amount, Command, MAX_DEPOSIT, RETENTION_S, labels::LabelTarget, proposal::Subject,
+};
 use strongroom_domain_testkit::{
     TestLedger,
     names::{CLIENT, INITIATOR},
@@ -18,17 +21,6 @@ use crate::{
     histories::{base_ledger, try_choice},
     questions::row,
 };
-
-/// Returns a ledger that decides each command, but skips the testkit's own sums, which have 127 bits.
-fn ledger_for_large_amounts() -> TestLedger {
-    let mut ledger = base_ledger();
-    // Forcing an entry turns them off, even a lawful one.
-    let mut relabeled = ledger.clone();
-    relabel(&mut relabeled).unwrap();
-    let entry = relabeled.history.pop().unwrap();
-    ledger.force(entry.command, entry.events);
-    ledger
-}
 
 fn see(ledger: &mut TestLedger, ids: TestWallet, n: u8, amount: u128, height: u64) -> Outcome {
     let mut seen = ledger.deposit_seen(ids, n, amount);
@@ -95,11 +87,9 @@ async fn a_pruned_proposal_that_is_opened_again_starts_over() {
 
 #[tokio::test]
 async fn balances_stay_exact_when_the_turnover_exceeds_128_bits() {
-    let mut ledger = ledger_for_large_amounts();
-    for _ in 0..2 {
-        ledger.receive(ETH, 1, u128::MAX);
-        ledger.run(Command::RevertDeposit { deposit: ETH.deposit(1) });
-    }
+    let mut ledger = base_ledger();
+    scenario::force_turnover(&mut ledger, u128::MAX);
+    scenario::force_turnover(&mut ledger, u128::MAX);
     ledger.receive(ETH, 2, 5);
     let (projections, _directory) = checked_read_model(&ledger).await;
     let account = row(&projections, &ACCOUNTS, ETH.account());
@@ -135,7 +125,7 @@ async fn an_event_is_restored_without_reading_all_later_ones() {
 fn try_hostile_choice(ledger: &mut TestLedger, what: u8, which: u8) -> Outcome {
     let n = which % 6;
     let ids = if n.is_multiple_of(2) { LTC } else { ETH };
-    let amount = [1, 500_000, 1 << 127, u128::MAX][usize::from(which / 64)];
+    let amount = [1, 500_000, MAX_DEPOSIT.units(), u128::MAX][usize::from(which / 64)];
     let height =
         [0, 10, ledger.state.head.position.get(), 1 << 63, u64::MAX][usize::from(which % 5)];
     match what % 64 {
@@ -155,7 +145,7 @@ proptest! {
     fn every_lawful_history_is_applied(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 120..200),
     ) {
-        let mut ledger = ledger_for_large_amounts();
+        let mut ledger = base_ledger();
         for (what, which) in choices {
             drop(try_hostile_choice(&mut ledger, what, which));
         }

@@ -51,10 +51,10 @@ pub(super) struct Movement {
     pub(super) amount: Amount,
 }
 
-/// Converts a logged amount. One that exceeds 128 bits counts as 0, because no listed token has
-/// such a supply.
+/// Converts a logged amount. One that exceeds 128 bits saturates, so that it raises an alert like
+/// any other deposit that is too large to credit.
 fn amount(value: U256) -> Amount {
-    Amount::new(value.try_into().unwrap_or(0))
+    Amount::new(value.saturating_to())
 }
 
 impl Log {

@@ -114,16 +114,16 @@ impl Event {
         self.keys.first().is_some_and(|name| name.0 == keccak(b"Transfer"))
     }
 
-    /// Decodes a fungible `Transfer` event. `None` for other events, NFT transfers, and amounts
-    /// above 128 bits. Older contracts put the addresses in the data rather than the keys.
+    /// Decodes a fungible `Transfer` event. `None` for other events and NFT transfers. The amount
+    /// saturates. Older contracts put the addresses in the data rather than the keys.
     fn moved(&self) -> Option<TransferEvent> {
         let (_, rest) = self.keys.split_first()?;
         let values = [rest, self.data.as_slice()].concat();
         let [from, to, low, high] = *values.as_slice() else { return None };
-        let is_amount = !self.data.is_empty() && high == Felt([0; 32]);
+        let units = low.units().filter(|_| high == Felt([0; 32])).unwrap_or(u128::MAX);
         let moved =
-            TransferEvent { token: self.from_address, from, to, amount: Amount::new(low.units()?) };
-        (self.is_transfer() && is_amount).then_some(moved)
+            TransferEvent { token: self.from_address, from, to, amount: Amount::new(units) };
+        (self.is_transfer() && !self.data.is_empty()).then_some(moved)
     }
 }
 
@@ -326,10 +326,11 @@ mod tests {
             Felt(word)
         });
         let moved = Some(TransferEvent { token, from, to, amount: Amount::new(9) });
+        let saturated = Some(TransferEvent { token, from, to, amount: Amount::new(u128::MAX) });
         for (keys, data, expected) in [
             (&[name, "0x1", "0x2"][..], &["0x9", "0x0"][..], moved),
             (&[name], &["0x1", "0x2", "0x9", "0x0"], moved),
-            (&[name, "0x1", "0x2"], &["0x9", "0x1"], None),
+            (&[name, "0x1", "0x2"], &["0x9", "0x1"], saturated),
             (&[name, "0x1", "0x2", "0x9", "0x0"], &[], None),
             (&["0x5", "0x1", "0x2"], &["0x9", "0x0"], None),
             (&[], &[], None),

@@ -93,7 +93,7 @@ async fn a_malformed_log_is_skipped_without_blocking_the_block() {
         (&[TRANSFER, FROM, TO], "07".to_owned(), &[]),
         (&[TRANSFER, FROM, TO], "zz".repeat(32), &[]),
         (&[TRANSFER, FROM, TO], words(&[u128::MAX]), &[u128::MAX]),
-        (&[TRANSFER, FROM, TO], HUGE.to_owned(), &[]),
+        (&[TRANSFER, FROM, TO], HUGE.to_owned(), &[u128::MAX]),
         (&[TRANSFER, FROM, DIRTY], seven.clone(), &[]),
         (&[TRANSFER, DIRTY, TO], seven.clone(), &[]),
         // CryptoKitties indexes no argument.

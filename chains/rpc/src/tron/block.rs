@@ -138,7 +138,7 @@ pub(super) fn parse_account(network: Network, text: &str) -> Option<Account> {
 }
 
 impl Log {
-    /// Decodes a TRC-20 `Transfer` event. `None` for other events, and for amounts above 128 bits.
+    /// Decodes a TRC-20 `Transfer` event. `None` for other events. The amount saturates.
     fn moved(&self, network: Network) -> Option<TokenMovement> {
         let data: [u8; 32] = hex::decode(&self.data).ok()?.try_into().ok()?;
         // Doesn't validate the padding of address topics, which can hold Tron's prefix byte `41`.
@@ -147,7 +147,7 @@ impl Log {
             contract: parse_account(network, &self.address)?,
             from: event.from.into_array(),
             to: event.to.into_array(),
-            amount: Amount::new(event.value.try_into().ok()?),
+            amount: Amount::new(event.value.saturating_to()),
         })
     }
 }
@@ -441,8 +441,9 @@ mod tests {
                 arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator));
             (arrivals.collect::<Vec<_>>(), payments.ignored.len())
         };
-        let locator = format!("{}#2", "0a".repeat(32));
-        assert_eq!(deposits(&admitted, outcome(None)), (vec![(usdt, 7, locator)], 0));
+        let locator = |index| format!("{}#{index}", "0a".repeat(32));
+        let expected = vec![(usdt, u128::MAX, locator(0)), (usdt, 7, locator(2))];
+        assert_eq!(deposits(&admitted, outcome(None)), (expected, 0));
         assert_eq!(deposits(&Tokens::default(), outcome(None)), (vec![], 1));
         assert_eq!(deposits(&admitted, outcome(Some("FAILED"))), (vec![], 0));
     }

@@ -1,10 +1,11 @@
-//! The server raises an alert before a stale sanctions list blocks withdrawals. In this test, the
-//! list that the policy requires has never been imported.
+//! The server raises an alert before a stale sanctions list blocks withdrawals, and for a deposit
+//! that is too large to credit.
 
 use strongroom_commands::screenings::{ScreeningItem, Screenings};
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
+    Amount, Network,
     governance::Role,
     policy::{ComplianceRules, KeepYears, ListRules},
 };
@@ -35,4 +36,18 @@ async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
         unreachable!()
     };
     assert_eq!(wait.alert.unwrap().role, Role::Compliance);
+}
+
+#[tokio::test]
+async fn an_oversized_deposit_raises_an_alert_and_blocks_no_other() {
+    for network in [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV] {
+        let bus = initialized_bus().await;
+        let wallet = bus.funded_wallet(network, &[u128::MAX, 5_000]).await;
+        let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
+        assert_eq!(total, Amount::new(5_000));
+        let job = Screenings(bus);
+        let Ok(Next::Wait(wait)) = job.step(&job.items()[0], &mut ()).await else { unreachable!() };
+        assert_eq!(wait.reason.code(), "deposit_too_large");
+        assert_eq!(wait.alert.unwrap().role, Role::Officer);
+    }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use strongroom_chains::parse_address;
-use strongroom_domain::{Amount, Asset, Network, Rounding};
+use strongroom_domain::{Amount, Asset, MAX_DEPOSIT, Network, Rounding};
 use strongroom_sandbox::deployment::{Client, Deployment, Integration, Lie, NodeLiar};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
@@ -355,14 +355,18 @@ impl Sandbox {
             let block = row["block_height"].as_u64().unwrap_or(height);
             is_on(row, network) && block + u64::from(CONFIRMED_DEPTH) <= height + 1
         };
-        let is_invented = |row: &Value| {
-            self.invented_payments.iter().any(|hash| text(row, "locator").contains(hash.as_str()))
+        let stays_pending = |row: &Value| {
+            text(row, "amount").parse().is_ok_and(|units: u128| units > MAX_DEPOSIT.units())
+                || self
+                    .invented_payments
+                    .iter()
+                    .any(|hash| text(row, "locator").contains(hash.as_str()))
         };
         wait_until("the last block", || {
             let metrics = (self.monitor)("/metrics").unwrap_or_default();
             expected.iter().all(|line| metrics.contains(line.as_str()))
                 && !self.rows("/deposits?state=confirming").iter().any(is_due)
-                && self.rows("/deposits?state=pending_screening").iter().all(is_invented)
+                && self.rows("/deposits?state=pending_screening").iter().all(stays_pending)
         })?;
         Ok(height)
     }

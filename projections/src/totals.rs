@@ -56,10 +56,12 @@ impl Sides {
         Self { debits: amount(debits), credits: amount(credits) }
     }
 
-    /// Adds debits to debits and credits to credits. Returns `None` on overflow.
-    pub fn checked_add(self, other: Self) -> Option<Self> {
-        let debits = self.debits.checked_add(other.debits)?;
-        Some(Self { debits, credits: self.credits.checked_add(other.credits)? })
+    /// Adds debits to debits and credits to credits.
+    fn sum(parts: &[Self]) -> Self {
+        let total = |side: fn(&Self) -> Amount| {
+            parts.iter().map(|part| U256::from(side(part).units())).sum()
+        };
+        Self::from_totals(total(|part| part.debits), total(|part| part.credits))
     }
 }
 
@@ -83,11 +85,9 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// Returns the debits and credits of all ledger accounts, or `None` on overflow. If the two
-    /// differ, the ledger is wrong.
-    pub fn all(&self) -> Option<Sides> {
-        let others = self.overdraft.checked_add(self.fees)?.checked_add(self.house)?;
-        self.custody.checked_add(self.clients)?.checked_add(others)
+    /// Returns the debits and credits of all ledger accounts. If they differ, the ledger is wrong.
+    pub fn all(&self) -> Sides {
+        Sides::sum(&[self.custody, self.clients, self.overdraft, self.fees, self.house])
     }
 }
 
@@ -152,8 +152,7 @@ impl View<'_> {
 fn add_booked(sum: &mut Sides, booked: &str) -> Result<(), QueryError> {
     let corrupt = |reason: String| QueryError::Corrupt(format!("`{booked}`: {reason}"));
     let sides: Sides = serde_json::from_str(booked).map_err(|error| corrupt(error.to_string()))?;
-    let add = |a: Amount, b: Amount| U256::from(a.units()).saturating_add(U256::from(b.units()));
-    *sum = Sides::from_totals(add(sum.debits, sides.debits), add(sum.credits, sides.credits));
+    *sum = Sides::sum(&[*sum, sides]);
     Ok(())
 }
 

@@ -2,7 +2,8 @@
 //! in the log's state are checked.
 
 use crate::finding::{Fault, LogFinding};
-use serde::Serialize;
+use alloy_primitives::U256;
+use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, Asset, Event, RecordedEvent, State, Stream,
@@ -12,18 +13,42 @@ use strongroom_domain::{
 };
 
 /// Debits and credits of an account or an asset, in base units.
+///
+/// Unlike a balance, turnover grows without bound. It has 256 bits, which no log is long enough to
+/// fill.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize)]
 pub struct Totals {
     /// The sum of all debits.
-    pub debits: Amount,
+    #[serde(serialize_with = "decimal")]
+    pub debits: U256,
     /// The sum of all credits.
-    pub credits: Amount,
+    #[serde(serialize_with = "decimal")]
+    pub credits: U256,
+}
+
+fn decimal<S: Serializer>(sum: &U256, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(sum)
+}
+
+fn to_amount(sum: U256) -> Option<Amount> {
+    u128::try_from(sum).ok().map(Amount::new)
 }
 
 impl Totals {
+    /// Formats the debits and the credits with `format`, or in base units if they exceed an
+    /// [`Amount`].
+    pub fn format_with(self, format: impl Fn(Amount) -> String) -> [String; 2] {
+        [self.debits, self.credits]
+            .map(|sum| to_amount(sum).map_or_else(|| format!("{sum} base units"), &format))
+    }
+
+    fn add(&mut self, debits: U256, credits: U256) {
+        self.debits = self.debits.saturating_add(debits);
+        self.credits = self.credits.saturating_add(credits);
+    }
+
     fn describe(self, state: &State, asset: Asset) -> String {
-        let [debits, credits] =
-            [self.debits, self.credits].map(|sum| display_amount(state, asset, sum));
+        let [debits, credits] = self.format_with(|sum| display_amount(state, asset, sum));
         format!("debits of {debits} and credits of {credits} in {asset}")
     }
 }
@@ -111,8 +136,8 @@ impl Books {
             |account| self.accounts.get(&(asset, account)).copied().unwrap_or_default();
         let client = account_totals(LedgerAccount::Client(id));
         let overdraft = account_totals(LedgerAccount::Overdraft(id));
-        let booked_total = client.credits.checked_sub(client.debits);
-        let booked_overdraft = overdraft.debits.checked_sub(overdraft.credits);
+        let booked_total = client.credits.checked_sub(client.debits).and_then(to_amount);
+        let booked_overdraft = overdraft.debits.checked_sub(overdraft.credits).and_then(to_amount);
         if booked_total != Some(active_account.total)
             || booked_overdraft != Some(active_account.overdraft)
         {
@@ -134,9 +159,9 @@ impl Books {
     pub fn check_clearing(&mut self, state: &State, position: u64) -> Result<(), LogFinding> {
         while let Some(asset) = self.in_clearing.pop_first() {
             let clearing = self.accounts.get(&(asset, LedgerAccount::Clearing));
-            let Totals { debits, credits } = clearing.copied().unwrap_or_default();
-            if debits != credits {
-                let [taken, given] = [credits, debits].map(|sum| display_amount(state, asset, sum));
+            let totals = clearing.copied().unwrap_or_default();
+            if totals.debits != totals.credits {
+                let [given, taken] = totals.format_with(|sum| display_amount(state, asset, sum));
                 let message = format!("book transfers of {asset} took {taken}, but gave {given}");
                 return Err(LogFinding::at(Fault::Unbalanced, position, message));
             }
@@ -185,14 +210,10 @@ impl Books {
                 self.in_clearing.insert(asset);
             }
         }
-        let overflow = || unbalanced(format!("the sums of {asset} exceed 2^128 base units"));
-        let totals = self.assets.entry(asset).or_default();
-        totals.debits = totals.debits.checked_add(entry.amount).ok_or_else(overflow)?;
-        totals.credits = totals.credits.checked_add(entry.amount).ok_or_else(overflow)?;
-        let debit = self.accounts.entry((asset, entry.debit)).or_default();
-        debit.debits = debit.debits.checked_add(entry.amount).ok_or_else(overflow)?;
-        let credit = self.accounts.entry((asset, entry.credit)).or_default();
-        credit.credits = credit.credits.checked_add(entry.amount).ok_or_else(overflow)?;
+        let amount = U256::from(entry.amount.units());
+        self.assets.entry(asset).or_default().add(amount, amount);
+        self.accounts.entry((asset, entry.debit)).or_default().add(amount, U256::ZERO);
+        self.accounts.entry((asset, entry.credit)).or_default().add(U256::ZERO, amount);
         Ok(())
     }
 
@@ -200,14 +221,7 @@ impl Books {
     pub fn check(&self, state: &State, position: u64) -> Result<(), LogFinding> {
         let mut recomputed: BTreeMap<Asset, Totals> = BTreeMap::new();
         for (asset, _, totals) in self.accounts() {
-            let sum = recomputed.entry(asset).or_default();
-            let new_sums =
-                sum.debits.checked_add(totals.debits).zip(sum.credits.checked_add(totals.credits));
-            let Some((debits, credits)) = new_sums else {
-                let message = format!("the sums of {asset} exceed 2^128 base units");
-                return Err(LogFinding::at(Fault::Unbalanced, position, message));
-            };
-            *sum = Totals { debits, credits };
+            recomputed.entry(asset).or_default().add(totals.debits, totals.credits);
         }
         let describe = |totals: &BTreeMap<Asset, Totals>| {
             let parts: Vec<_> =

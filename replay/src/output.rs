@@ -63,7 +63,6 @@ pub(crate) fn warn_if_unpinned(pins: &Pins) {
 }
 
 pub(crate) fn both_sides(tokens: &Tokens, asset: Asset, totals: &Totals) -> String {
-    let debits = tokens.quantity(totals.debits, asset);
-    let credits = tokens.quantity(totals.credits, asset);
+    let [debits, credits] = totals.format_with(|sum| tokens.quantity(sum, asset));
     format!("debits {debits}, credits {credits}")
 }

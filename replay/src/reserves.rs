@@ -382,9 +382,9 @@ fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<()
         for HeldAsset { asset, chain, .. } in &reserve.assets {
             let addresses =
                 active_wallet.into_iter().flat_map(|active_wallet| active_wallet.addresses.keys());
-            let mut own_balances =
+            let own_balances =
                 addresses.filter_map(|address| unmatched.remove(&(address.clone(), *asset)));
-            let own = own_balances.try_fold(Amount::ZERO, Amount::checked_add).unwrap_or_default();
+            let own = own_balances.fold(Amount::ZERO, Amount::saturating_add);
             if own < *chain {
                 let tokens = state.tokens();
                 let [chain, own] = [*chain, own].map(|amount| tokens.quantity(amount, *asset));

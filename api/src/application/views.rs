@@ -593,9 +593,9 @@ views! {
         /// The asset.
         asset: String = asset_balance.0.to_string(),
         /// Whether total debits equal total credits. If not, the ledger is inconsistent.
-        balanced: bool = asset_balance.1.all().is_some_and(|sides| sides.debits == sides.credits),
+        balanced: bool = asset_balance.1.all().debits == asset_balance.1.all().credits,
         /// The sums over all accounts.
-        all: Sides = asset_balance.1.all().unwrap_or_default().into(),
+        all: Sides = asset_balance.1.all().into(),
         /// What wallets hold: debits minus credits.
         custody: Sides = asset_balance.1.custody.into(),
         /// The part of `custody` that is in warm wallets.

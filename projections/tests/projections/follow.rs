@@ -205,7 +205,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
             Ok(())
         })?;
         for (asset, balance) in view.balances()? {
-            let total = balance.all().unwrap();
+            let total = balance.all();
             assert_eq!(total.debits, total.credits, "{asset}");
         }
         assert_eq!(view.counters()?["transfers"].units(), state.transfers.len() as u128);

@@ -14,7 +14,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     names::{CLIENT, INITIATOR},
 };
-use strongroom_projections::{ACCOUNTS, DEPOSITS, Filter, PROPOSALS, Page, View};
+use strongroom_projections::{ACCOUNTS, Balance, DEPOSITS, Filter, PROPOSALS, Page, Sides, View};
 
 use crate::{
     events::checked_read_model,
@@ -97,7 +97,16 @@ async fn balances_stay_exact_when_the_turnover_exceeds_128_bits() {
     assert_eq!(account.get("claim_booked")["credits"], "680564733841876926926749214863536422915");
     let balance = projections.view(|view| Ok(view.balances()?[&account.read("asset")?])).unwrap();
     assert_eq!([balance.custody.debits, balance.custody.credits], [5, 0].map(Amount::new));
-    assert!(balance.all().is_some_and(|all| all.debits == all.credits));
+    assert_eq!(balance.all().debits, balance.all().credits);
+}
+
+#[test]
+fn the_trial_balance_holds_when_only_its_sum_exceeds_128_bits() {
+    let (more, less) = (Amount::new(u128::MAX), Amount::new(u128::MAX - 5));
+    let custody = Sides { debits: more, credits: less };
+    let clients = Sides { debits: less, credits: more };
+    let all = Balance { custody, clients, ..Balance::default() }.all();
+    assert_eq!(all.debits, all.credits);
 }
 
 #[tokio::test]

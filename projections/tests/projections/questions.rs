@@ -164,7 +164,7 @@ async fn balances_are_the_sums_of_the_entries() {
     );
     let balanced = projections.view(|view| {
         for (asset, balance) in view.balances()? {
-            let total = balance.all().unwrap();
+            let total = balance.all();
             assert_eq!(total.debits, total.credits, "{asset}");
             let held = balance.custody;
             let owed = balance.clients;

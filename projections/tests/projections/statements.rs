@@ -113,7 +113,7 @@ async fn an_overdraft_is_paid_by_what_the_account_receives_next() {
     ];
     assert_eq!(postings(&projections).iter().map(figures).collect::<Vec<_>>(), expected);
     let asset = LTC.network.native_asset();
-    let sides = projections.view(|view| Ok(view.balances()?[&asset].all())).unwrap().unwrap();
+    let sides = projections.view(|view| Ok(view.balances()?[&asset].all())).unwrap();
     assert_eq!(sides.debits, sides.credits);
 }
 

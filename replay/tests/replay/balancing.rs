@@ -1,6 +1,9 @@
 //! The audited balances are computed from journal entries and compared with the state.
 
-use strongroom_chains_testkit::ids::{ETH, LTC, TestWallet, transfer_proposal};
+use strongroom_chains_testkit::{
+    ids::{ETH, LTC, TestWallet, transfer_proposal},
+    scenario,
+};
 use strongroom_domain::{
     Amount, Digest, Event, Head, Position, RecordedEvent, State, Stream, Timestamp,
     account::{
@@ -102,4 +105,19 @@ fn a_book_transfer_cannot_credit_without_a_matching_debit() {
     let finding = books.check_clearing(&state, 9).unwrap_err();
     assert_eq!((finding.fault, finding.position), (Fault::Unbalanced, Some(9)));
     assert!(finding.message.contains("took 0 LTC, but gave 0.00000005 LTC"), "{finding}");
+}
+
+#[test]
+fn turnover_can_exceed_128_bits() {
+    let mut ledger = scenario::unfunded();
+    scenario::force_turnover(&mut ledger, u128::MAX);
+    let (mut state, mut books) = (State::default(), Books::default());
+    for recorded in &ledger.history {
+        state
+            .evolve_each(recorded, |after, event| books.book_and_check(after, event).unwrap())
+            .unwrap();
+    }
+    books.check(&state, 9).unwrap();
+    let totals = serde_json::json!(books.assets()[&ETH.network.native_asset()]);
+    assert_eq!(totals["debits"], "680564733841876926926749214863536422910");
 }

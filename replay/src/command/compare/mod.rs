@@ -16,8 +16,8 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use strongroom_domain::{State, account::LedgerAccount};
 use strongroom_projections::{
-    ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, Sides, TRANSFERS,
-    View, WALLETS, projected_state,
+    ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, TRANSFERS, View,
+    WALLETS, projected_state,
 };
 use strongroom_replay::{Fault, LogFinding, Totals, Verifier};
 
@@ -245,6 +245,9 @@ impl StateComparison {
 }
 
 fn booked_totals(row: &Row, column: &str) -> Result<String, QueryError> {
-    let Sides { debits, credits } = row.read(column)?;
-    Ok(describe_totals(Totals { debits, credits }))
+    let side = |name: &str| {
+        let sum = row.get(column).get(name).and_then(|sum| sum.as_str()?.parse().ok());
+        sum.ok_or_else(|| QueryError::Corrupt(format!("{column}.{name} isn't a number")))
+    };
+    Ok(describe_totals(Totals { debits: side("debits")?, credits: side("credits")? }))
 }

@@ -414,7 +414,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
 /// credited as a client's deposit. A signed transaction must match its attempt. This also checks
 /// the commands that end a transfer, clients' proofs of address ownership, and wallet signatures in
 /// a proof of reserves.
-pub fn check_content(
+pub(crate) fn check_content(
     state: &State,
     command: &Command,
     events: &[(Stream, Event)],

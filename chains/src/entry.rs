@@ -3,9 +3,10 @@
 //! The server calls [`admit`] before it appends an entry, and readers call [`accept`] as they
 //! replay one. Both combine the domain rules ([`decide_entry`]) with the chain-specific ones
 //! ([`check_content`]), so the server, `recover`, signers and the audit tool always agree on what
-//! is valid.
+//! is valid. No reader may reject an entry for any other reason: once signers have cosigned it, that
+//! reader could never get past it.
 
-use crate::check_content;
+use crate::check::check_content;
 use strongroom_domain::{
     Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp,
     UnreadableEntry,
@@ -36,13 +37,18 @@ pub fn accept(
     verified.extend_each(recorded, check_content, after_each)
 }
 
+/// Checks an entry exactly as [`accept`] does, without applying it.
+pub fn check_entry(state: &State, recorded: &RecordedEntry) -> Result<(), Violation> {
+    verify_entry(state, recorded, check_content)
+}
+
 /// Verifies that an encoded entry may follow `state`, and returns it decoded. Unlike [`accept`], it
 /// also checks the hash chain, and doesn't apply the entry.
 pub fn verify_next(state: &State, raw: &RawEntry) -> Result<RecordedEntry, InvalidEntry> {
     let mut chain = HashChain::resume(state.head);
     let entry = chain.extend(&raw.entry, &raw.payload)?;
     let recorded = RecordedEntry::read(&entry, chain.head().leaf, &raw.payload)?;
-    verify_entry(state, &recorded, check_content)?;
+    check_entry(state, &recorded)?;
     Ok(recorded)
 }
 

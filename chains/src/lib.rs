@@ -76,10 +76,10 @@ pub use address::{
     AddressError, KeyError, Payable, address_of, min_payment, parse_address, parse_listed_address,
     parse_token, payable,
 };
-pub use check::{CheckedTx, TransferContext, check, check_content};
+pub use check::{CheckedTx, TransferContext, check};
 pub use conflict_set::ConflictSet;
 pub use device_key::{DevicePublicKey, DevicePublicKeyError};
-pub use entry::{InvalidEntry, LogVerifier, accept, admit, verify_next};
+pub use entry::{InvalidEntry, LogVerifier, accept, admit, check_entry, verify_next};
 pub use family::{
     ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
     family, planner,

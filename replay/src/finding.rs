@@ -89,6 +89,8 @@ faults! {
     Diverged = 32, "diverged", "the logs diverge (diff)";
     /// A signer's remote attestation couldn't be verified.
     BadEnclave = 33, "bad_enclave", "a remote attestation can't be verified (enclaves)";
+    /// A key's proof of possession or backup commitment is invalid.
+    BadKeyProof = 34, "bad_key_proof", "a key's proof of possession or backup is invalid";
 }
 
 /// A fault found during verification, with its location and explanation.

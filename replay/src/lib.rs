@@ -29,9 +29,11 @@
 //! - [`verify_all`]: verifies a whole log.
 //! - [`Verifier`]: verifies a log incrementally, entry by entry.
 //! - [`LogFinding`]: describes what is wrong with a log.
+//! - [`AuditFindings`]: problems in a valid log, which never stop verification.
 //! - [`walk()`]: visits each valid entry with the state after it.
 //! - [`reserves()`]: verifies a proof of reserves.
 
+mod audit_findings;
 mod books;
 mod chain_verifier;
 #[cfg(feature = "enclaves")]
@@ -53,6 +55,7 @@ mod walk;
 mod witness;
 mod witnessed;
 
+pub use audit_findings::{AuditFinding, AuditFindings, FindingKind};
 pub use books::{Books, Totals, ledger_account};
 pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]

@@ -33,7 +33,7 @@ impl Nonces {
                 Some((known_rest, _)) if known_rest == rest => {}
                 Some((_, earlier)) => {
                     let message = format!(
-                        "entry {position}: key {key} on {network} uses the nonce of entry {earlier} \
+                        "key {key} on {network} uses the nonce of entry {earlier} \
                          again: anyone with both signatures can compute the key"
                     );
                     return Err(LogFinding::at(Fault::NonceReused, position, message));

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::json;
 use std::io::{self, Write as _};
 use strongroom_domain::{Asset, Tokens};
-use strongroom_replay::{Fault, LogFinding, Totals};
+use strongroom_replay::{AuditFindings, Fault, LogFinding, Totals};
 
 pub(crate) struct CommandOutput {
     /// Print one JSON object instead of text.
@@ -59,6 +59,13 @@ impl CommandOutput {
 pub(crate) fn warn_if_unpinned(pins: &Pins) {
     if !pins.have_end() {
         print_line("NOTE without --expect-head or --checkpoint, truncation can't be detected");
+    }
+}
+
+/// Prints findings to standard error.
+pub(crate) fn warn_of_findings(findings: &AuditFindings) {
+    for finding in &findings.listed {
+        let _ = writeln!(io::stderr(), "FINDING {finding}");
     }
 }
 

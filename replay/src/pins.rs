@@ -1,6 +1,7 @@
 //! Command-line options for a log's location and its *pins*, the values that the auditor obtained
 //! out of band. Without pins, a truncated or rewritten log can appear valid.
 
+use crate::output::warn_of_findings;
 use clap::Args;
 use std::path::PathBuf;
 use strongroom_domain::RecordedEntry;
@@ -39,13 +40,15 @@ pub(crate) struct PinnedLog {
 }
 
 impl PinnedLog {
-    /// See [`walk`].
+    /// See [`walk`]. Findings go to standard error, because the command has a result of its own.
     pub(crate) fn walk(
         &self,
         until: impl FnMut(&RecordedEntry) -> bool,
         each: impl FnMut(CheckedEntry<'_>) -> Result<(), LogFinding>,
     ) -> Result<Verifier, LogFinding> {
-        walk(self.place.open()?, self.pins.expected()?, until, each)
+        let verifier = walk(self.place.open()?, self.pins.expected()?, until, each)?;
+        warn_of_findings(verifier.findings());
+        Ok(verifier)
     }
 
     /// Verifies the whole log, and calls `each` for every valid entry.

@@ -11,8 +11,8 @@
 use crate::prepared::Prepared;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use strongroom_chains::check_content;
-use strongroom_domain::{State, audit::verify_entry};
+use strongroom_chains::check_entry;
+use strongroom_domain::State;
 
 /// The state after all entries that the workers have prepared so far.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl StateReplica {
         for prepared in entries {
             let recorded = prepared.recorded.as_ref()?.as_ref().ok()?;
             if recorded.head.position.get().is_multiple_of(2) {
-                verify_entry(&self.0, recorded, check_content).ok()?;
+                check_entry(&self.0, recorded).ok()?;
                 prepared.follows_rules = true;
             }
             self.0.evolve(recorded).ok()?;

@@ -6,6 +6,7 @@
 //! and instead publish commitments that prove coverage without revealing amounts.
 
 use crate::{
+    audit_findings::AuditFindings,
     chain_verifier::Expected,
     finding::{Fault, LogFinding},
     source::LogSource,
@@ -72,6 +73,8 @@ pub struct EpochProof {
     /// blocks don't date from the time of the epoch, the count may include funds that weren't there
     /// then.
     pub blocks: BTreeMap<Network, (u64, u64)>,
+    /// The findings in the log before the epoch was sealed.
+    pub findings: AuditFindings,
     /// The wallets whose on-chain balance was less than their ledger balance.
     pub gaps: Vec<WalletGap>,
     /// The wallets whose balances observers had attested when their keys signed, each with the
@@ -335,6 +338,7 @@ pub fn reserves(
         hidden,
         trees_derived: auditor_data.secret.is_some(),
         blocks: blocks(open),
+        findings: verifier.findings().clone(),
         gaps: findings.gaps,
         observers: findings.observers,
     })

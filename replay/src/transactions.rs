@@ -1,9 +1,8 @@
-//! Checks that go beyond an entry's validity (`audit::verify_entry`). Signers keep following a log that
+//! Checks that go beyond an entry's validity (`chains::accept`). Signers keep following a log that
 //! contains an invalid proof, backup or unsigned transaction, and only refuse to act on it. An
 //! auditor still needs to know about it.
 
-use crate::finding::{Fault, LogFinding};
-use std::fmt::Display;
+use crate::audit_findings::{AuditFindings, FindingKind};
 use strongroom_chains::{
     KeyAddressError, TransferContext, WalletContext,
     backup::{CommitmentError, check_commitment},
@@ -15,8 +14,8 @@ use strongroom_chains::{
     proof_of_possession::{ProofOfPossessionError, check_proven, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, Event, KeyId, Network, Position, RecordedEvent, State, Stream, Timestamp, TransferId,
-    WalletId, approval_message,
+    Bytes, Event, KeyId, Network, RecordedEvent, State, Stream, Timestamp, TransferId, WalletId,
+    approval_message,
     key::{BackedUp, CosignerProven, KeyEvent},
     reason::ReasonRenderer,
     transfer::{AttemptFound, AttemptSigned, Attempts, PartiallySigned, TransferEvent},
@@ -41,7 +40,11 @@ enum EventError {
 }
 
 /// Checks an event. `after` is the state immediately after it.
-pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<(), LogFinding> {
+pub(crate) fn check(
+    after: &State,
+    recorded_event: RecordedEvent<'_>,
+    findings: &mut AuditFindings,
+) {
     let checked = match (recorded_event.stream, recorded_event.event) {
         (Stream::Key(id), Event::Key(KeyEvent::Proven(proven))) => {
             check_proven(after, id, proven).map_err(EventError::from)
@@ -63,11 +66,9 @@ pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<
         }
         _ => Ok(()),
     };
-    checked.map_err(|wrong| violation(recorded_event.head.position, wrong))
-}
-
-fn violation(position: Position, reason: impl Display) -> LogFinding {
-    LogFinding::at(Fault::Violation, position, format!("entry {position} is wrong: {reason}"))
+    let is_key = matches!(recorded_event.stream, Stream::Key(_));
+    let kind = if is_key { FindingKind::BadKeyProof } else { FindingKind::InvalidAttempt };
+    findings.record(kind, recorded_event.head.position.get(), checked);
 }
 
 pub(crate) struct EventSignatures {

@@ -1,7 +1,8 @@
-//! Full verification of a log, from the first entry. It stops at the first fault, because
-//! everything later depends on that entry.
+//! Full verification of a log, from the first entry. It stops only at an entry that signers reject
+//! too. Whatever else it detects goes into [`AuditFindings`].
 
 use crate::{
+    audit_findings::{AuditFindings, FindingKind},
     books::{Books, Totals},
     chain_verifier::{ChainVerifier, Checker, Expected, LogSummary, Stop},
     feed::Feed,
@@ -16,14 +17,12 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, RecordedEntry, State, Tokens,
-    audit::{Violation, verify_entry},
-    governance::ActiveGovernance,
+    Asset, Event, RecordedEntry, State, Tokens, audit::Violation, governance::ActiveGovernance,
     signer::SignerEvent,
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
 
-/// The result of verifying a log that has no faults.
+/// The result of verifying a valid log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Verdict {
     /// The log's size, hashes and origin.
@@ -34,6 +33,8 @@ pub struct Verdict {
     pub state_digest: Digest,
     /// The debits and credits of each asset.
     pub balances: BTreeMap<Asset, Totals>,
+    /// What the checks beyond the custody rules have found.
+    pub findings: AuditFindings,
     /// The number of remote attestations in the log, if any. Only the `enclaves` command verifies
     /// them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,6 +52,7 @@ pub struct Verifier {
     state: State,
     books: Books,
     nonces: Nonces,
+    findings: AuditFindings,
     enclave_proofs: usize,
 }
 
@@ -62,6 +64,7 @@ impl Verifier {
             state: State::default(),
             books: Books::default(),
             nonces: Nonces::default(),
+            findings: AuditFindings::default(),
             enclave_proofs: 0,
         }
     }
@@ -91,6 +94,11 @@ impl Verifier {
         &self.books
     }
 
+    /// Returns the findings in the entries so far.
+    pub const fn findings(&self) -> &AuditFindings {
+        &self.findings
+    }
+
     /// Verifies and applies the next entry, and returns it decoded. Must not be called again after
     /// an error.
     pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<RecordedEntry, LogFinding> {
@@ -110,28 +118,30 @@ impl Verifier {
             None => return Err(not_decoded()),
         };
         if !prepared.follows_rules {
-            verify_entry(&self.state, recorded, strongroom_chains::check_content)
+            strongroom_chains::check_entry(&self.state, recorded)
                 .map_err(|violation| LogFinding::from_violation(&violation, &self.state))?;
         }
-        let mut checked = Ok(());
-        let mut event_signatures = Vec::new();
-        let evolved = self.state.evolve_each(recorded, |state, recorded_event| {
-            if checked.is_ok() {
-                let booked = self.books.book_and_check(state, recorded_event);
-                checked = booked.and_then(|()| transactions::check(state, recorded_event));
-                event_signatures.extend(transactions::signatures(state, recorded_event));
+        let position = recorded.head.position;
+        let Self { state, books, nonces, findings, .. } = self;
+        let evolved = state.evolve_each(recorded, |state, event| {
+            findings.record(
+                FindingKind::Unbalanced,
+                position.get(),
+                books.book_and_check(state, event),
+            );
+            transactions::check(state, event, findings);
+            if let Some(EventSignatures { key, network, signatures }) =
+                transactions::signatures(state, event)
+            {
+                let added = nonces.add(key, network, &signatures, position.get());
+                findings.record(FindingKind::NonceReused, position.get(), added);
             }
         });
-        // The callback doesn't run for an impossible event, so an error here is the first fault.
-        checked?;
-        let position = recorded.head.position;
         evolved.map_err(|error| {
-            LogFinding::from_violation(&Violation::Corrupt { position, error }, &self.state)
+            LogFinding::from_violation(&Violation::Corrupt { position, error }, state)
         })?;
-        self.books.check_clearing(&self.state, position.get())?;
-        for EventSignatures { key, network, signatures } in event_signatures {
-            self.nonces.add(key, network, &signatures, position.get())?;
-        }
+        let cleared = books.check_clearing(state, position.get());
+        findings.record(FindingKind::Unbalanced, position.get(), cleared);
         self.enclave_proofs += count_enclave_proofs(recorded);
         Ok(())
     }
@@ -139,12 +149,14 @@ impl Verifier {
     /// Runs the checks that need the whole log, such as for truncation, and returns the verdict.
     pub fn finish(&self) -> Result<Verdict, LogFinding> {
         let whole = self.chain.finish()?;
-        self.books.check(self.state(), whole.entries)?;
+        let mut findings = self.findings.clone();
+        let checked = self.books.check(self.state(), whole.entries);
+        findings.record(FindingKind::Unbalanced, whole.entries, checked);
         let state_digest = self.state_digest()?;
         let balances = self.books.assets().clone();
         let tokens = self.state().tokens();
         let unverified_enclave_proofs = NonZeroUsize::new(self.enclave_proofs);
-        Ok(Verdict { whole, state_digest, balances, unverified_enclave_proofs, tokens })
+        Ok(Verdict { whole, state_digest, balances, findings, unverified_enclave_proofs, tokens })
     }
 
     /// Returns a digest of the state, which two parties can compare to confirm that they agree.

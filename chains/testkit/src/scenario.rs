@@ -48,6 +48,12 @@ pub fn unfunded_with(keys: &[WalletKeys; 2]) -> TestLedger {
     create_wallets(initialize(keys, 0), keys)
 }
 
+/// Like [`unfunded`], but the proof of possession of [`ETH`]'s key is invalid.
+pub fn unfunded_with_forged_proof() -> TestLedger {
+    let [ltc, eth] = real_keys();
+    unfunded_with(&[ltc, WalletKeys { prove: |_| Bytes(vec![7; 64]), ..eth }])
+}
+
 /// A log in which both wallets are funded, withdrawal 1 is confirmed, and withdrawal 2 has one of
 /// its two approvals.
 pub fn sample() -> TestLedger {
@@ -66,6 +72,14 @@ pub fn sample_with_book_transfer() -> TestLedger {
     let mut ledger = sample();
     let other = ledger.open_for_another_client(1);
     ledger.book_transfer("trades", &[(LTC.account(), 300)], &[(other, 300)]);
+    ledger
+}
+
+/// Like [`sample`], with a final entry that authorizes garbage as withdrawal 2's transaction.
+pub fn sample_with_invalid_attempt() -> TestLedger {
+    let mut ledger = sample();
+    ledger.approve(transfer_proposal(2), &[ANN]);
+    ledger.authorize_attempt(2, 1, Bytes(vec![0]), 100).unwrap();
     ledger
 }
 

@@ -65,7 +65,7 @@ pub fn confirm_key(
 }
 
 /// An invalid proof of possession. It lets the key hold funds, but signers refuse to pay to the
-/// key, and auditors reject the log.
+/// key, and auditors report a finding.
 pub fn placeholder_proof(key: KeyId) -> Command {
     Command::ProveKey { key, proven: Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64])] } }
 }

@@ -16,7 +16,9 @@ use strongroom_eventlog::{
     Checkpoint, EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint,
     export::RawEntry, leaf_hash,
 };
-use strongroom_replay::{Expected, Fault, LogFinding, LogSource, Verifier};
+use strongroom_replay::{
+    AuditFinding, Expected, Fault, FindingKind, LogFinding, LogSource, Verifier,
+};
 use tokio::runtime::Runtime;
 
 /// The number of entries that are stored at a time while reading an export.
@@ -82,6 +84,8 @@ pub struct Verified {
     pub payload: String,
     /// The Merkle tree head up to and including this entry.
     pub tree: TreeHead,
+    /// What an auditor's additional checks have found in this entry.
+    pub findings: Vec<AuditFinding>,
 }
 
 /// A shared handle to the verified state, which other threads can read while the follower runs.
@@ -93,6 +97,11 @@ impl VerifiedLog {
     /// this lock: no entry can be added meanwhile, and all other readers soon block too.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.verifier(|verifier| read(verifier.state()))
+    }
+
+    /// Returns the latest finding of a kind. Findings never stop the follower.
+    pub fn latest_finding(&self, kind: FindingKind) -> Option<AuditFinding> {
+        self.verifier(|verifier| verifier.findings().latest(kind).cloned())
     }
 
     fn verifier<T>(&self, read: impl FnOnce(&Verifier) -> T) -> T {
@@ -186,16 +195,19 @@ impl<K: CopyStorage> Follower<K> {
         if Some(parsed.position) == head.position.next() && parsed.prev != head.leaf {
             return Err(forked(head.position.get(), head.leaf, parsed.prev));
         }
-        let (recorded, tree) = {
+        let (recorded, tree, findings) = {
             let mut verifier = self.log.0.write().unwrap_or_else(PoisonError::into_inner);
-            (verifier.extend(&entry, &payload)?, verifier.tree())
+            let recorded = verifier.extend(&entry, &payload)?;
+            let findings = verifier.findings().listed.iter();
+            let findings = findings.filter(|finding| finding.position == parsed.position.get());
+            (recorded, verifier.tree(), findings.cloned().collect())
         };
         let actor = parsed.actor.to_owned();
         // Both are JSON, so they are UTF-8.
         let text = |bytes| String::from_utf8(bytes).map_err(|error| malformed(&error));
         let entry = text(entry)?;
         let payload = text(payload)?;
-        self.copy.add(Verified { recorded, actor, entry, payload, tree })
+        self.copy.add(Verified { recorded, actor, entry, payload, tree, findings })
     }
 
     fn store(&mut self) -> Result<(), LogFinding> {

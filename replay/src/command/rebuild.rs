@@ -20,8 +20,7 @@ pub(crate) struct Rebuild {
 impl Rebuild {
     pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let verdict = rebuild(&self.log, &self.out, Position::LAST)?.finish()?;
-        print_verdict(&verdict, &self.log.pins, output);
-        Ok(0)
+        Ok(print_verdict(&verdict, &self.log.pins, output))
     }
 }
 

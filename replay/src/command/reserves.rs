@@ -5,7 +5,7 @@
 //! directory of commitments instead, which anyone can verify (`--hidden`). None of this proves that
 //! the institution is solvent.
 
-use crate::output::{CommandOutput, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned, warn_of_findings};
 use crate::pins::{Pins, open};
 use clap::Args;
 use serde_json::json;
@@ -99,6 +99,7 @@ impl Reserves {
         };
         let source = open(log, self.password_file.clone())?;
         let proof = reserves(source, expected, epoch, &auditor_data)?;
+        warn_of_findings(&proof.findings);
         output.print(&proof, || {
             print_epoch(&proof);
             warn_if_unpinned(&self.pins);

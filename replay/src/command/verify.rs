@@ -4,12 +4,11 @@
 use crate::output::{CommandOutput, both_sides, print_line, warn_if_unpinned};
 use crate::pins::{PinnedLog, Pins};
 use serde_json::json;
-use strongroom_replay::{LogFinding, LogSummary, RolledBack, Verdict, chain, verify_all};
+use strongroom_replay::{Fault, LogFinding, LogSummary, RolledBack, Verdict, chain, verify_all};
 
 pub(crate) fn verify(log: &PinnedLog, output: &CommandOutput) -> Result<u8, LogFinding> {
     let verdict = verify_all(log.place.open()?, log.pins.expected()?)?;
-    print_verdict(&verdict, &log.pins, output);
-    Ok(0)
+    Ok(print_verdict(&verdict, &log.pins, output))
 }
 
 pub(crate) fn verify_chain(log: &PinnedLog, output: &CommandOutput) -> Result<u8, LogFinding> {
@@ -23,8 +22,12 @@ pub(crate) fn verify_chain(log: &PinnedLog, output: &CommandOutput) -> Result<u8
     Ok(0)
 }
 
-pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &CommandOutput) {
-    output.print(&json!({ "end": end_pinning(pins), "log": verdict }), || {
+/// Prints the verdict, and returns the exit code.
+pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &CommandOutput) -> u8 {
+    let findings = &verdict.findings;
+    let fault = findings.fault();
+    let name = fault.map_or("ok", Fault::name);
+    output.print(&json!({ "verdict": name, "end": end_pinning(pins), "log": verdict }), || {
         print_summary(&verdict.whole);
         print_line(&format!("state digest  {}", verdict.state_digest));
         for (asset, totals) in &verdict.balances {
@@ -36,8 +39,21 @@ pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &CommandOutp
             ));
         }
         warn_if_unpinned(pins);
-        print_line("OK every entry is valid and allowed; debits equal credits");
+        for finding in &findings.listed {
+            print_line(&format!("FINDING {finding}"));
+        }
+        if findings.omitted > 0 {
+            print_line(&format!("NOTE {} more findings are not listed", findings.omitted));
+        }
+        if let Some(fault) = fault {
+            print_line(&format!("FAULT {name}: every entry is valid, but {}", fault.meaning()));
+        } else if findings.listed.is_empty() {
+            print_line("OK every entry is valid and allowed; debits equal credits");
+        } else {
+            print_line("WARNING every entry is valid, but the server has logged invalid attempts");
+        }
     });
+    fault.map_or(0, Fault::exit_code)
 }
 
 fn print_summary(summary: &LogSummary) {

@@ -201,6 +201,22 @@ async fn assert_violation(ledger: &TestLedger, says: &str) {
     assert!(output.contains(says), "{output}");
 }
 
+async fn assert_invalid_attempt(ledger: &TestLedger, says: &str) {
+    let (exit_code, output) = verify(ledger).await;
+    assert_eq!(exit_code, 0, "{output}");
+    let finding = format!("FINDING invalid_attempt in entry {}", ledger.entries.len());
+    assert!(output.contains(&finding) && output.contains(says), "{output}");
+    assert!(!output.contains("OK "), "{output}");
+}
+
+#[tokio::test]
+async fn a_forged_proof_of_possession_is_reported_with_the_whole_log_verified() {
+    let ledger = scenario::unfunded_with_forged_proof();
+    let (exit_code, output) = verify(&ledger).await;
+    assert_eq!(exit_code, code(Fault::BadKeyProof), "{output}");
+    assert!(output.contains(&ledger.state.head.to_string()), "{output}");
+}
+
 /// `domain` and the server don't inspect transactions, but the audit does.
 #[tokio::test]
 async fn another_key_cannot_have_signed() {
@@ -241,7 +257,7 @@ async fn a_transaction_pays_what_was_approved() {
     intent.amount = Amount::new(7);
     let unsigned = unsigned_tx(&intent, 0).to_bytes();
     ledger.authorize_attempt(1, 1, unsigned, HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "pays 0.000000000000000007 ETH").await;
+    assert_invalid_attempt(&ledger, "pays 0.000000000000000007 ETH").await;
 }
 
 #[tokio::test]
@@ -249,7 +265,7 @@ async fn a_transaction_uses_the_account_nonce_that_was_set_aside() {
     let (mut ledger, intent) = approved();
     let unsigned = unsigned_tx(&intent, 3).to_bytes();
     ledger.authorize_attempt(1, 1, unsigned, HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "uses nonce 3").await;
+    assert_invalid_attempt(&ledger, "uses nonce 3").await;
 }
 
 #[tokio::test]
@@ -257,7 +273,7 @@ async fn a_transaction_costs_no_more_than_the_log_says() {
     let (mut ledger, intent) = approved();
     let unsigned = unsigned_tx(&intent, 0);
     ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST - 1).unwrap();
-    assert_violation(&ledger, "up to 0.000042 ETH").await;
+    assert_invalid_attempt(&ledger, "up to 0.000042 ETH").await;
     // Type 2 transactions specify a maximum gas price.
     assert_eq!(signed_tx(&unsigned, ETH_SEED).raw.0[0], 2);
 }
@@ -266,7 +282,7 @@ async fn a_transaction_costs_no_more_than_the_log_says() {
 async fn authorized_bytes_must_be_a_transaction() {
     let (mut ledger, _) = approved();
     ledger.authorize_attempt(1, 1, Bytes(vec![1, 2, 3]), HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "the transaction of attempt 1").await;
+    assert_invalid_attempt(&ledger, "the transaction of attempt 1").await;
 }
 
 #[tokio::test]

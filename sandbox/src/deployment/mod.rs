@@ -258,6 +258,7 @@ impl Deployment {
         let log = self.log_file().display().to_string();
         let genesis = &self.desk.institution.genesis;
         let (code, report) = self.desk.replay(&["verify", &log, "--genesis", genesis]);
+        assert!(!report.contains("FINDING"), "{report}");
         assert_eq!(code, 0, "{report}");
     }
 

@@ -10,6 +10,7 @@
 mod config;
 mod connection;
 mod copy;
+mod findings;
 mod job;
 mod log_watch;
 pub mod reasons;

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use crate::{
-    ConnectionSettings, CustodyConnection, Observer, ObserverConfig, reasons,
+    ConnectionSettings, CustodyConnection, Observer, ObserverConfig, findings::Findings, reasons,
     witnessing::Witnessing,
 };
 
@@ -134,6 +134,7 @@ impl<'a> LogWatch<'a> {
             let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
             worker.start(board);
         }
+        worker.start(Findings(self.custody.log()));
         if self.nodes.is_empty() {
             return Ok(worker);
         }

@@ -14,6 +14,10 @@ strongroom_domain::define_reasons! {
     log_verification_stopped() =
         "the log is invalid or can't be copied, so this service has exited",
         next "Check the service's output. If the log is invalid, stop the signers";
+    audit_finding(position: u64) =
+        "entry {position} breaks no rule, but fails an auditor's check",
+        next "Run `strongroom-replay verify`. The custody server or a signer may be compromised";
+    no_recent_finding() = "no entry has recently failed an auditor's check";
     entry_unwitnessed(position: u64) =
         "no witnessed checkpoint has covered entry {position} for minutes, so mirrors don't show it",
         next "Check that enough signers are online. If they are, the custody server may be hiding \

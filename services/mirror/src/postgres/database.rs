@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::Digest;
 use strongroom_eventlog::TreeHead;
 use strongroom_projections::{FORMAT, Row, RowChange};
-use strongroom_replay::LogFinding;
+use strongroom_replay::{AuditFinding, LogFinding};
 use tokio::runtime::Runtime;
 
 /// Takes the writer's advisory lock. Its key is "SRlg" in ASCII and 2, because the institution's
@@ -41,6 +41,7 @@ pub(crate) struct Batch {
     levels: Vec<i16>,
     numbers: Vec<i64>,
     hashes: Vec<Vec<u8>>,
+    pub(crate) findings: Vec<AuditFinding>,
     /// New rows, by projection.
     rows: BTreeMap<&'static str, Versions>,
 }
@@ -247,6 +248,14 @@ pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sql
     .bind(batch.hashes)
     .execute(&mut *transaction)
     .await?;
+    for AuditFinding { kind, position, message } in batch.findings {
+        sqlx::query("INSERT INTO log.findings VALUES ($1, $2, $3)")
+            .bind(integer(position))
+            .bind(kind.to_string())
+            .bind(message.replace('\0', "\u{fffd}"))
+            .execute(&mut *transaction)
+            .await?;
+    }
     for (projection, Versions { new, ended_rows, ended_since, newest: _ }) in batch.rows {
         // The projection's name is a trusted constant. Old versions are closed before new ones are
         // inserted, because this statement closes whichever version of a row is current.

@@ -46,7 +46,7 @@ impl CopyStorage for Records {
     }
 
     fn add(&mut self, entry: Verified) -> Result<(), LogFinding> {
-        let Verified { recorded, actor, entry, payload, tree } = entry;
+        let Verified { recorded, actor, entry, payload, tree, findings } = entry;
         let batch = &mut self.batch;
         let position = recorded.head.position.get();
         self.tree.push(leaf_hash(entry.as_bytes()), |level, number, hash| {
@@ -56,6 +56,7 @@ impl CopyStorage for Records {
         for change in changes.map_err(LogFinding::unreadable)? {
             batch.change(change, position);
         }
+        batch.findings.extend(findings);
         batch.entry(entry, payload, tree);
         Ok(())
     }

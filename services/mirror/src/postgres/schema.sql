@@ -2,7 +2,7 @@
 -- has verified. docs/security/regulator.md says how to use it.
 --
 -- Begin with the views in the schema `public`: `status`, `positions`, `own_funds`, `coverage`, `movements`, `segregation`,
--- `reconciliation`, `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
+-- `reconciliation`, `reserves`, `keys_and_quorums`, `policy_and_users`, `integrity` and `findings`. Each row has the columns
 --   entry      the newest entry of the log that the row comes from: `strongroom-mirror postgres receipt ENTRY` proves it
 --   log_size   how many entries of the log were read for this result
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
@@ -60,6 +60,12 @@ COMMENT ON TABLE log.checkpoints IS 'Checkpoints that both keys of the log and e
 COMMENT ON COLUMN log.checkpoints.note IS 'The signed checkpoint (C2SP tlog-checkpoint).';
 COMMENT ON COLUMN log.checkpoints.policy IS 'Whose signatures were needed (C2SP tlog-policy).';
 COMMENT ON COLUMN log.checkpoints.signed_at IS 'More than half of the witnesses have signed it since then, by their own clocks.';
+
+CREATE TABLE log.findings (
+  position bigint NOT NULL,
+  kind     text   NOT NULL,
+  message  text   NOT NULL);
+COMMENT ON TABLE log.findings IS 'Use the view findings instead.';
 
 -- One row: when the institution last showed a log with the newest entry that is here, and what was wrong since.
 CREATE TABLE log.contact (
@@ -239,6 +245,11 @@ FROM projections.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
 COMMENT ON VIEW policy_and_users IS 'Every change that was asked for, also refused ones: of policies, users, signers and keys.';
 COMMENT ON COLUMN policy_and_users.kind IS 'policy_tightened: one officer can forbid more, which needs no quorum.';
 COMMENT ON COLUMN policy_and_users.initiator IS 'The user who asked. This user can''t approve.';
+
+CREATE VIEW findings AS
+SELECT f.kind, f.message, f.position AS entry, m.log_size, m.log_root
+FROM log.findings f CROSS JOIN log.moment m WHERE f.position <= m.log_size;
+COMMENT ON VIEW findings IS 'Entries that break no rule, but fail another check of `strongroom-replay verify`. Empty if all is well.';
 
 CREATE VIEW integrity AS
 SELECT c.size, encode(c.root, 'hex') AS root, c.witnesses, c.seen_at, c.root = e.root AS same_log, c.size AS entry,

@@ -20,7 +20,7 @@ use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
 /// The views of services/mirror/src/postgres/schema.sql, except the one that reports the age of the data.
-const VIEWS: [&str; 10] = [
+const VIEWS: [&str; 11] = [
     "positions",
     "own_funds",
     "coverage",
@@ -31,6 +31,7 @@ const VIEWS: [&str; 10] = [
     "keys_and_quorums",
     "policy_and_users",
     "integrity",
+    "findings",
 ];
 
 fn cluster() -> &'static Cluster {
@@ -134,6 +135,15 @@ fn a_book_transfer_changes_positions_and_is_among_the_movements() {
     assert_eq!(mirror.asks(owed, &[]), ["300", "699700", "amount"]);
     let booked = "SELECT kind, amount, approvals_given FROM movements WHERE kind LIKE 'booked%'";
     assert_eq!(mirror.asks(booked, &[])[..2], ["booked_in,300,2", "booked_out,300,2"]);
+}
+
+#[test]
+fn an_invalid_attempt_is_a_finding() {
+    let mirror = Mirror::supervising(scenario::sample_with_invalid_attempt().entries);
+    let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
+    assert_eq!(exit_code, 0, "{output}");
+    let findings = mirror.asks("SELECT kind, entry FROM findings", &[]);
+    assert_eq!(findings[0], format!("invalid_attempt,{}", mirror.pairs.len()));
 }
 
 #[test]

@@ -19,7 +19,7 @@ use strongroom_secrets::{IfExists, Sealer, make_private_directory, read_secret, 
 use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
-    copy::{CopyError, catch_up, check},
+    copy::{CopyError, catch_up},
 };
 use strongroom_terminal::{CliOutput, counted, read_file, wait_for};
 
@@ -27,6 +27,7 @@ use crate::{
     admin::{
         ServerConfigFile,
         config_file::read_unless_link,
+        log::verify_source,
         log_command::{LOST_RESPONSES, progress},
     },
     data_directory::DataDirectory,
@@ -176,8 +177,7 @@ impl RestoreServer {
 /// Appends the backup's entries that are missing from the log, and returns how many there were.
 async fn restore_log(backup: &DataDirectory, log: &dyn AppendLog) -> Result<u64> {
     let mut source = LogLocation::Sqlite(backup.log()).audit(&StoreOptions::default()).await?;
-    // Verify the whole backup first, because an appended entry can't be removed.
-    check(source.as_mut()).await?;
+    verify_source(source.as_mut()).await?;
     let before = log.head().position.get();
     let show = progress("Restoring the log", Some(source.head().await?));
     match catch_up(source.as_mut(), log, show).await {

@@ -10,6 +10,7 @@ use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, PAGE_LIMIT, RawLog, RawRow, StoreOptions,
+    copy::check,
 };
 use strongroom_terminal::{ProgressMeter, wait_for};
 
@@ -88,4 +89,26 @@ pub(super) fn walk(
         result
     })?;
     Ok(verifier.finish())
+}
+
+/// Verifies every entry of a log as signers do. Call it before importing any, because an appended
+/// entry can't be removed.
+pub(super) async fn verify_source(source: &mut dyn RawLog) -> Result<()> {
+    let total = check(source).await?.position.get();
+    let progress = ProgressMeter::start("Verifying the log", "entries", Some(total));
+    let mut verifier = LogVerifier::default();
+    let mut position = 0;
+    loop {
+        let page = source.raw_after(position, PAGE_LIMIT).await?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        progress.advance(page.len() as u64);
+        for row in page {
+            position = row.stored_position;
+            verifier.extend(&row.entry, &row.payload).map_err(|error| {
+                anyhow!("this copy of the log is invalid: {error}. Nothing was imported: use another copy")
+            })?;
+        }
+    }
 }

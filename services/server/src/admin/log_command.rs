@@ -1,14 +1,19 @@
 //! `strongroom-server log`: copies, exports and recovers a log. It never modifies an entry.
 
-use std::{io::BufWriter, path::PathBuf, sync::Arc};
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_eventlog::{Head, export::ExportWriter};
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
-    ExportFile, LogLocation, Position,
+    AppendLog, ExportFile, LogLocation, Position,
     copy::{check, copy},
 };
 use strongroom_terminal::{CliOutput, ProgressMeter, counted, wait_for};
@@ -162,7 +167,11 @@ impl Recover {
             let before = log.head().position.get();
             let show = progress("Recovering the log", None);
             if let Some(file) = &self.from {
-                copy(&mut ExportFile::open(file)?, log.as_ref(), show).await?;
+                let staged = directory.download();
+                let imported = import(file, &staged, log.as_ref(), show).await;
+                // A leftover file is harmless, because it is truncated before each use.
+                let _ = fs::remove_file(staged);
+                imported?;
             } else {
                 let (tls, _) = directory.keys(&read_secret(&config.passphrase_file)?)?;
                 recovery::recover(&config, Arc::clone(&log), &tls, show).await?;
@@ -173,4 +182,21 @@ impl Recover {
         })?;
         stdout.report_fields(&report)
     }
+}
+
+/// Verifies `file`, and appends the entries that `target` lacks. Both steps read a private copy at
+/// `staged`, because a running signer can add to its file in between.
+async fn import(
+    file: &Path,
+    staged: &Path,
+    target: &dyn AppendLog,
+    progress: impl Fn(Position),
+) -> Result<()> {
+    File::open(file)
+        .and_then(|mut original| io::copy(&mut original, &mut File::create(staged)?))
+        .map_err(|error| anyhow!("can't copy {} to the data directory: {error}", file.display()))?;
+    let mut source = ExportFile::open(staged)?;
+    log::verify_source(&mut source).await?;
+    copy(&mut source, target, progress).await?;
+    Ok(())
 }

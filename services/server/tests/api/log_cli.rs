@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use strongroom_store::{Position, Record, SqliteAudit};
+use strongroom_domain::Head;
+use strongroom_domain_testkit::ledger::encode_entry;
+use strongroom_store::{Append, LogLocation, Position, Record, SqliteAudit, StoreOptions};
 use strongroom_store_testkit::BlockingAudit as _;
 
 use crate::home::{ServerHome, admin, write_private};
@@ -119,6 +121,32 @@ fn a_log_is_exported_unchanged_to_a_new_file() {
 fn run(home: &ServerHome, words: &[&str]) -> anyhow::Result<Value> {
     let config = text(&home.path("strongroom.toml"));
     admin(&[words, &["--config", &config]].concat())
+}
+
+#[tokio::test]
+async fn an_entry_that_breaks_a_rule_is_neither_recovered_nor_restored() {
+    let home = ServerHome::new();
+    home.serve().await.stop().await;
+    let backup = text(&home.path("backup"));
+    run(&home, &["backup", "--out", &backup]).unwrap();
+    let genuine = entries(&home.path("data/log.db"));
+    // A second genesis entry, with valid hashes.
+    let last = genuine.last().unwrap();
+    let head = Head { position: last.entry.position, leaf: last.leaf() };
+    let forged = encode_entry(head, last.entry.time, "worker", genuine[0].payload.clone());
+    let copy = home.path("backup/log.db");
+    let log = LogLocation::Sqlite(copy.clone()).open(&StoreOptions::default()).await.unwrap();
+    log.append(Append { entries: vec![forged], idempotency: None }).await.unwrap();
+    drop(log);
+    let file = home.path("log.jsonl");
+    export(&copy, &file);
+
+    for words in [&["log", "recover", "--from", &text(&file)][..], &["restore", &backup]] {
+        let refused = run(&home, words).unwrap_err().to_string();
+        assert!(refused.contains("breaks a rule"), "{words:?}: {refused}");
+        assert_eq!(entries(&home.path("data/log.db")), genuine);
+    }
+    home.serve().await.stop().await;
 }
 
 #[tokio::test]

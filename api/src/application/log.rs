@@ -269,7 +269,11 @@ impl Application {
         self.wait_for_entry(after.unwrap_or(0), wait).await?;
         match &self.0.parts.host {
             // Cosignatures have whole seconds, so even a new one can be a second old.
-            Host::Custody(custody) => custody.checkpoints.renew(wait.as_secs().max(2)).await,
+            Host::Custody(custody) => {
+                if let Some(renewed) = custody.checkpoints.renew(wait.as_secs().max(2)).await {
+                    return Ok(CheckpointNote { note: renewed.text.clone() });
+                }
+            }
             Host::Mirror(link) => {
                 link.checkpoint_covering(self.bus().log().head().position.get()).await;
             }

@@ -150,9 +150,15 @@ impl CheckpointCache {
 impl NewestCheckpoints {
     /// Returns the largest checkpoint.
     pub fn newest(&self) -> Option<&Arc<CosignedCheckpoint>> {
+        self.newest_with(0)
+    }
+
+    /// Returns the largest checkpoint that has at least this many cosignatures.
+    pub(super) fn newest_with(&self, cosignatures: usize) -> Option<&Arc<CosignedCheckpoint>> {
         let largest = self
             .by_witness
             .values()
+            .filter(|latest| latest.checkpoint.cosigners.len() >= cosignatures)
             .max_by_key(|latest| (latest.checkpoint.head.size, latest.number));
         largest.map(|latest| &latest.checkpoint)
     }

@@ -211,25 +211,35 @@ impl Checkpoints {
         published.ok_or_else(|| shared.not_witnessed(position, reasons::checkpoint_round_running()))
     }
 
-    /// Waits until the checkpoint on disk covers the whole log, with cosignatures that are at most
-    /// `max_age_s` old. On an idle log, witnesses cosign the same tree again, which proves to a
-    /// mirror that no witnessed entry is being withheld.
+    /// Waits for a checkpoint of the whole log that mirrors accept, with cosignatures that are at
+    /// most `max_age_s` old. On an idle log, witnesses cosign the same tree again, which proves to
+    /// a mirror that no witnessed entry is being withheld.
     ///
-    /// Gives up silently after [`CheckpointSettings::witness_timeout`].
-    pub async fn renew(&self, max_age_s: u64) {
+    /// After [`CheckpointSettings::witness_timeout`], returns an older one if there is any.
+    pub async fn renew(&self, max_age_s: u64) -> Option<Arc<CosignedCheckpoint>> {
         let shared = &self.0;
-        let Ok(policy) = shared.policy() else { return };
+        let policy = shared.bus.read(Policy::for_mirrors).ok()?;
         let position = shared.bus.log().head().position.get();
         let now = shared.bus.now();
-        let is_current = |kept: &Option<Arc<CosignedCheckpoint>>| {
-            kept.as_ref().is_some_and(|kept| {
-                kept.head.size >= position && policy.as_of(kept).plus_seconds(max_age_s) >= now
+        // On a busy log, the very newest checkpoint may always lack the slower witnesses.
+        let best = |newest: &NewestCheckpoints| {
+            let best = newest.newest_with(policy.needed());
+            best.filter(|best| best.origin == policy.origin()).cloned()
+        };
+        let is_current = |newest: &NewestCheckpoints| {
+            best(newest).is_some_and(|best| {
+                best.head.size >= position && policy.as_of(&best).plus_seconds(max_age_s) >= now
             })
         };
         // New entries get a round anyway. Counting this caller would cause another one after it.
-        let _waiting =
+        let waiting =
             (shared.witnessed_size() >= position).then(|| Waiting::one(&shared.waiting_callers));
-        drop(shared.reach(position, shared.on_disk.subscribe(), is_current).await);
+        drop(shared.reach(position, shared.checkpoint_cache.subscribe(), is_current).await);
+        drop(waiting);
+        let checkpoint = best(&shared.checkpoint_cache.subscribe().borrow())?;
+        // External parties must never see more than the checkpoint on disk covers.
+        self.publish(checkpoint.head.size).await.ok()?;
+        Some(checkpoint)
     }
 
     /// Returns the newest checkpoint on disk.

@@ -3,7 +3,7 @@
 
 use crate::{Bus, reasons};
 use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::SystemTime};
-use strongroom_domain::{Reason, Timestamp, governance::ActiveGovernance};
+use strongroom_domain::{Reason, State, Timestamp, governance::ActiveGovernance};
 use strongroom_eventlog::{
     Checkpoint, Cosigner, LogVerifier, Note, NoteSignature, TreeHead, WitnessPolicy,
 };
@@ -28,13 +28,24 @@ impl Policy {
     /// least one signer. Any two checkpoints therefore have a witness in common, and an honest
     /// witness cosigns only one history of the log. Each key adds its own requirement.
     pub fn new(governance: &ActiveGovernance) -> Result<Self, Reason> {
+        Self::with_cosignatures(governance, governance.receipt_cosignatures())
+    }
+
+    /// Returns the policy of mirrors, which can be stricter: see [`State::mirror_cosignatures`].
+    pub fn for_mirrors(state: &State) -> Result<Self, Reason> {
+        let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+        let needed = state.mirror_cosignatures().map_err(|refusal| refusal.reason)?;
+        Self::with_cosignatures(governance, needed)
+    }
+
+    fn with_cosignatures(governance: &ActiveGovernance, needed: usize) -> Result<Self, Reason> {
         let log = governance.log_verifier().map_err(|refusal| refusal.reason)?;
-        let witnesses = governance.witness_policy().map_err(|refusal| refusal.reason)?;
+        let witnesses = governance.policy_with(needed).map_err(|refusal| refusal.reason)?;
         Ok(Self {
             origin: governance.origin(),
             first_origin: format!("strongroom/{}", governance.log),
             rollbacks: governance.rollbacks,
-            needed: governance.receipt_cosignatures(),
+            needed,
             log,
             witnesses,
         })

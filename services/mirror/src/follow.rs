@@ -21,7 +21,7 @@ use strongroom_commands::{
     bus::{Replica, ReplicationError},
     checkpoints::{CosignedCheckpoint, Policy},
 };
-use strongroom_domain::{Digest, Reason, State, Timestamp};
+use strongroom_domain::{Digest, Reason, RecordedEntry, State, Stream, Timestamp};
 use strongroom_eventlog::{
     ChainError, Checkpoint, Frontier, HashChain, Note, Position, TreeHead,
     export::{ExportError, ExportReader, ExportWriter, RawEntry},
@@ -130,7 +130,7 @@ impl Witnessed {
         if governance.rollbacks < rollback {
             return Err(reasons::served_history_abandoned(rollback));
         }
-        let policy = Policy::new(governance)?;
+        let policy = Policy::for_mirrors(state)?;
         let checkpoint = policy.count(note)?;
         Ok(Self { as_of: policy.as_of(&checkpoint), checkpoint })
     }
@@ -260,7 +260,12 @@ impl<F: LogFeed> LogFollower<F> {
         let witnessed = if claimed.size > own {
             // The new entries may change the witnesses. Finding out takes a copy of the state.
             let trial = witnessed.is_err().then(|| self.bus().read(State::clone));
-            let (spool, trial) = self.download(claimed, trial).await?;
+            let (mut spool, mut trial) = self.download(claimed, trial).await?;
+            // A new key can raise the number of cosignatures that these very entries need.
+            if trial.is_none() && block_in_place(|| changes_keys(&mut spool))? {
+                (spool, trial) =
+                    self.download(claimed, Some(self.bus().read(State::clone))).await?;
+            }
             let witnessed =
                 trial.map_or(witnessed, |state| Witnessed::verify(&state, note, self.rollback));
             let witnessed = witnessed.map_err(unwitnessed)?;
@@ -376,6 +381,18 @@ impl<F: LogFeed> LogFollower<F> {
             status.trouble = None;
         });
     }
+}
+
+/// Returns whether a downloaded entry has an event of a key, and rewinds the download.
+fn changes_keys(spool: &mut SpooledTempFile) -> Result<bool, Setback> {
+    let mut has_key_event = false;
+    for raw in ExportReader::new(BufReader::new(&mut *spool)) {
+        let streams =
+            RecordedEntry::streams(&raw.map_err(fatal)?.payload).map_err(invalid_entry)?;
+        has_key_event |= streams.iter().any(|stream| matches!(stream, Stream::Key(_)));
+    }
+    spool.rewind().map_err(fatal)?;
+    Ok(has_key_event)
 }
 
 /// Reads the tree head of a signed note, without verifying it.

@@ -12,7 +12,12 @@ use strongroom_commands::{
     checkpoints::{CheckpointSettings, Witness as _},
     reasons,
 };
-use strongroom_domain::{Reason, reason::ReasonParam};
+use strongroom_commands_testkit::{BusExt as _, generator};
+use strongroom_domain::{Bytes, Network, Reason, key::Protocol, reason::ReasonParam, wallet::Tier};
+use strongroom_domain_testkit::{
+    builders::{confirm_key, placeholder_proof},
+    names::{LOG, signer},
+};
 use strongroom_eventlog::{Digest, TreeHead};
 use strongroom_store::tree_head;
 
@@ -318,4 +323,26 @@ fn assert_witnesses_away(reason: &Reason, count: u64, needed: u64) {
     let away = reasons::witness_unavailable(reasons::signer_reports_unavailable());
     let is_away = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.cause() == Some(&away));
     assert!(witnesses.iter().any(is_away), "{reason}");
+}
+
+#[tokio::test]
+async fn mirrors_get_the_newest_checkpoint_that_has_enough_cosignatures_for_them() {
+    let parts = PublisherParts::new().await;
+    let (bus, signers) = (&parts.bus, [1, 2, 3].map(signer));
+    let network = Network::LITECOIN_REGTEST;
+    bus.change_policy(|policy| policy.confirmations.extend([(network, 3)])).await;
+    let key = bus.approve_key(Protocol::FrostSecp256k1Tr, signers.into()).await;
+    for signer in signers {
+        bus.run(confirm_key(LOG, key, signer, Bytes(generator().into()), Bytes::default())).await;
+    }
+    bus.run(placeholder_proof(key)).await;
+    bus.create_wallet(network, key, Tier::Hot).await;
+    let publisher = parts.publish(on_demand());
+    let by_all = publisher.renew(3_600).await.unwrap();
+    assert_eq!(by_all.cosigners.len(), 3, "the key is 3-of-3");
+
+    parts.witnesses[0].set_mood(Mood::Away);
+    publisher.publish(append(bus).await).await.unwrap();
+    tokio::time::pause();
+    assert_eq!(publisher.renew(3_600).await, Some(by_all));
 }

@@ -6,6 +6,7 @@
     reason = "a test that does not hold stops"
 )]
 
+mod following;
 mod reading;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-mirror");

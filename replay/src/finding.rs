@@ -91,6 +91,8 @@ faults! {
     BadEnclave = 33, "bad_enclave", "a remote attestation can't be verified (enclaves)";
     /// A key's proof of possession or backup commitment is invalid.
     BadKeyProof = 34, "bad_key_proof", "a key's proof of possession or backup is invalid";
+    /// A valid proof of reserves shows that wallets held less than clients were owed.
+    Shortfall = 35, "shortfall", "the proven reserves are less than clients are owed (reserves)";
 }
 
 /// A fault found during verification, with its location and explanation.

@@ -60,6 +60,8 @@ pub struct EpochProof {
     pub position: u64,
     /// The liabilities and reserves in each asset, in base units.
     pub totals: BTreeMap<Asset, Total>,
+    /// The assets in which wallets held less than clients were owed.
+    pub uncovered: Vec<Asset>,
     /// The contracts and decimals of the tokens. Native assets aren't listed.
     pub tokens: Tokens,
     /// The root hash against which clients verify their files.
@@ -260,8 +262,12 @@ fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, LogFinding> {
     let totals = totals.cloned().unwrap_or_default();
     let totals: BTreeMap<Asset, Total> =
         serde_json::from_value(totals).map_err(|error| bad(format!("the receipt: {error}")))?;
-    let short = totals.into_iter().filter(|(_, total)| total.held < total.owed);
-    Ok(short.map(|(asset, _)| asset).collect())
+    Ok(shortfalls(&totals))
+}
+
+fn shortfalls(totals: &BTreeMap<Asset, Total>) -> Vec<Asset> {
+    let short = totals.iter().filter(|(_, total)| total.held < total.owed);
+    short.map(|(asset, _)| *asset).collect()
 }
 
 /// Verifies a log up to the entry that sealed epoch `number`, and rederives the whole epoch.
@@ -332,6 +338,7 @@ pub fn reserves(
     Ok(EpochProof {
         facts: facts.clone(),
         position,
+        uncovered: shortfalls(&sealed.totals),
         totals: sealed.totals,
         tokens: state.tokens(),
         root: sealed.root,

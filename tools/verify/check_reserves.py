@@ -95,7 +95,7 @@ if arguments.receipt:
     same or sys.exit("the receipt is of another epoch")
     print("the receipt says the same; check_receipt.py checks whether it is genuine")
     short = [asset for asset, of in sealed["totals"].items() if int(of["held"]) < int(of["owed"])]
-    short and print(f"NOTE wallets held less than clients were owed: {', '.join(short)}")
+    short and sys.exit(f"your balances are included, but wallets held less than clients were owed: {', '.join(short)}")
 print(f"ok: epoch {epoch['number']} of {epoch['time']}, root {root}")
 print(f"Compare the amounts with your statement of that time, as client {head['client']},")
 print("and the root with the published one. A balance that isn't listed here is not in the totals.")

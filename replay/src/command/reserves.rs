@@ -8,15 +8,16 @@
 use crate::output::{CommandOutput, print_line, warn_if_unpinned, warn_of_findings};
 use crate::pins::{Pins, open};
 use clap::Args;
+use serde::Serialize;
 use serde_json::json;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
 };
-use strongroom_domain::{Amount, Digest};
+use strongroom_domain::{Amount, Asset, Digest};
 use strongroom_replay::{
-    AuditorData, ClientProof, EpochProof, ExpectedBalance, LogFinding, ReconcilingItem, WalletGap,
-    read_balances, read_client_file, read_hidden, read_policy, read_receipt, reserves,
+    AuditorData, ClientProof, EpochProof, ExpectedBalance, Fault, LogFinding, ReconcilingItem,
+    WalletGap, read_balances, read_client_file, read_hidden, read_policy, read_receipt, reserves,
 };
 use strongroom_secrets::read_secret;
 use strongroom_zk_reserves::Commitments;
@@ -62,17 +63,16 @@ pub(crate) struct Reserves {
 impl Reserves {
     pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         match (self.epoch, &self.file) {
-            (Some(epoch), Some(log)) => self.derive(epoch, log, output)?,
-            (_, file) => self.check_files(file.as_deref(), output)?,
+            (Some(epoch), Some(log)) => self.derive(epoch, log, output),
+            (_, file) => self.check_files(file.as_deref(), output),
         }
-        Ok(0)
     }
 
     fn check_files(
         &self,
         client_file: Option<&str>,
         output: &CommandOutput,
-    ) -> Result<(), LogFinding> {
+    ) -> Result<u8, LogFinding> {
         let receipt = match (&self.receipt, &self.witnesses) {
             (Some(receipt), Some(policy)) => Some(read_receipt(receipt, &read_policy(policy)?)?),
             // clap requires both or neither.
@@ -84,14 +84,17 @@ impl Reserves {
         if let Some(file) = client_file {
             let proof = read_client_file(Path::new(file), receipt, hidden.as_ref())?;
             self.expect.iter().try_for_each(|balance| balance.check(&proof))?;
-            output.print(&proof, || print_client_proof(&proof));
-        } else if let Some(hidden) = hidden {
+            return Ok(conclude(output, &proof, &proof.uncovered, None, || {
+                print_client_proof(&proof)
+            }));
+        }
+        if let Some(hidden) = hidden {
             print_commitments(&hidden, receipt.map(|receipt| receipt.position), output);
         }
-        Ok(())
+        Ok(0)
     }
 
-    fn derive(&self, epoch: u32, log: &str, output: &CommandOutput) -> Result<(), LogFinding> {
+    fn derive(&self, epoch: u32, log: &str, output: &CommandOutput) -> Result<u8, LogFinding> {
         let expected = self.pins.expected()?;
         let auditor_data = AuditorData {
             secret: self.secret.as_deref().map(read_epoch_secret).transpose()?,
@@ -100,12 +103,45 @@ impl Reserves {
         let source = open(log, self.password_file.clone())?;
         let proof = reserves(source, expected, epoch, &auditor_data)?;
         warn_of_findings(&proof.findings);
-        output.print(&proof, || {
+        Ok(conclude(output, &proof, &proof.uncovered, proof.findings.fault(), || {
             print_epoch(&proof);
             warn_if_unpinned(&self.pins);
-        });
-        Ok(())
+            "the log gives the same totals, and every key that counts has signed for this epoch"
+                .to_owned()
+        }))
     }
+}
+
+/// Prints a valid proof and its verdict, and returns the exit code. `print_text` prints the details,
+/// and returns what was verified.
+fn conclude(
+    output: &CommandOutput,
+    proof: &impl Serialize,
+    uncovered: &[Asset],
+    log_fault: Option<Fault>,
+    print_text: impl FnOnce() -> String,
+) -> u8 {
+    let Some(fault) = log_fault.or(uncovered.first().map(|_| Fault::Shortfall)) else {
+        output.print(proof, || print_line(&format!("OK {}", print_text())));
+        return 0;
+    };
+    let verdict = fault.name();
+    let mut result = json!(proof);
+    if let Some(fields) = result.as_object_mut() {
+        fields.insert("verdict".to_owned(), verdict.into());
+    }
+    output.print(&result, || {
+        print_line(&format!("NOTE {}", print_text()));
+        if log_fault.is_some() {
+            print_line(&format!("FAULT {verdict}: {}", fault.meaning()));
+        }
+        for asset in uncovered {
+            print_line(&format!(
+                "FAULT shortfall: wallets held less {asset} than clients were owed"
+            ));
+        }
+    });
+    fault.exit_code()
 }
 
 fn read_epoch_secret(path: &Path) -> Result<[u8; 32], LogFinding> {
@@ -114,23 +150,20 @@ fn read_epoch_secret(path: &Path) -> Result<[u8; 32], LogFinding> {
     Ok(secret.map_err(|_| LogFinding::io(path, "a secret must have 64 hex digits"))?.0)
 }
 
-fn print_client_proof(proof: &ClientProof) {
+/// Prints a client's balances, and returns what was verified.
+fn print_client_proof(proof: &ClientProof) -> String {
     print_line(&format!("client        {}", proof.client));
     print_line(&format!("epoch         {} of {}", proof.epoch.number, proof.epoch.time));
     for (asset, amount) in &proof.owed {
         print_line(&format!("owed          {amount} {asset}"));
     }
     print_line(&format!("root          {}", proof.root));
-    for asset in &proof.uncovered {
-        print_line(&format!("NOTE wallets held less {asset} than clients were owed"));
-    }
     if let Some(position) = proof.position {
-        print_line(&format!("OK the total in entry {position} includes these balances"));
-    } else {
-        print_line(
-            "OK the total with this root includes these balances; compare the root with the published one",
-        );
+        return format!("the total in entry {position} includes these balances");
     }
+    print_line("NOTE no --receipt: the reserves were not compared with the total");
+    "the total with this root includes these balances; compare the root with the published one"
+        .to_owned()
 }
 
 /// Prints what is publicly verifiable when the institution hides its totals.
@@ -198,9 +231,6 @@ fn print_epoch(proof: &EpochProof) {
     if !proof.trees_derived {
         print_line("NOTE no --secret: the totals were verified, but not the trees of claims");
     }
-    print_line(
-        "OK the log gives the same totals, and every key that counts has signed for this epoch",
-    );
 }
 
 /// Prints why a wallet counts for more than its on-chain balance.

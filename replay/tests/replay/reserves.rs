@@ -616,12 +616,24 @@ async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
     let (dir, facts, claims) = written(&[LTC]).await;
     let text = own_file(&dir, facts, &claims);
     let ((exit_code, output), (is_accepted, script_output)) = both(&with_receipt(&dir), &text);
-    assert!(exit_code == 0 && is_accepted, "{output}{script_output}");
-    assert!(output.contains("NOTE wallets held less ethereum-dev/eth than"), "{output}");
+    assert!(exit_code == code(Fault::Shortfall) && !is_accepted, "{output}{script_output}");
+    assert!(output.contains("wallets held less ethereum-dev/eth than"), "{output}");
     assert!(
-        script_output.contains("NOTE wallets held less than clients were owed: ethereum-dev/eth"),
+        script_output.contains("wallets held less than clients were owed: ethereum-dev/eth"),
         "{script_output}"
     );
+}
+
+#[tokio::test]
+async fn an_audit_fails_if_wallets_hold_less_than_is_owed() {
+    let (dir, ..) = written(&[LTC]).await;
+    let log = dir.log.to_str().unwrap();
+    let (exit_code, output) = run(&["reserves", "--epoch", "1", log]);
+    assert!(exit_code == code(Fault::Shortfall) && !output.contains("OK "), "{output}");
+    let (_, output) = run(&["--json", "reserves", "--epoch", "1", log]);
+    let result: serde_json::Value = serde_json::from_str(&output).unwrap();
+    assert_eq!(result["verdict"], "shortfall");
+    assert_eq!(result["uncovered"], serde_json::json!([ETH.network.native_asset(), usdc()]));
 }
 
 #[tokio::test]

@@ -464,7 +464,8 @@ fn only_true_reserves_are_proven(
     officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": rows.len() })).ok();
     let log = strongroom.log_file().display().to_string();
     let (code, report) = strongroom.desk.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);
-    assert!(code == 0 && !report.contains("UNEXPLAINED"), "{report}");
+    assert!(code != 0 && report.contains("FAULT shortfall"), "{report}");
+    assert!(!report.contains("UNEXPLAINED"), "{report}");
     for NetworkRow { network, .. } in rows {
         let is_counted = report.contains(&format!("{network}  after blocks"));
         assert!(is_counted, "{network}: no wallet counts in\n{report}");

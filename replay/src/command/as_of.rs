@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     RecordedEntry, State, Timestamp, TransferId,
     account::AccountKind,
-    governance::{ActiveGovernance, Cosignatures},
+    governance::{ActiveGovernance, Cosignatures, Suspension},
 };
 use strongroom_replay::{Fault, LogFinding, Verifier, ledger_account};
 use strongroom_secrets::hd::check_words;
@@ -141,6 +141,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
         "policy": governance.policy,
         "quorums": governance.quorums,
         "users": governance.users.values().collect::<Vec<_>>(),
+        "suspensions": governance.suspensions.iter().collect::<BTreeMap<_, _>>(),
         "witnessing": governance.witnessing,
         "cosignatures": governance.cosignatures_by_threshold(),
         "wallets": wallets.collect::<Vec<_>>(),
@@ -198,6 +199,10 @@ fn print_governance(governance: &ActiveGovernance) {
         let roles: Vec<_> = user.roles.iter().map(|role| role.name()).collect();
         let keys = user.approval_keys.len();
         print_line(&format!("  {} {} ({keys} approval keys)", user.id, roles.join(", ")));
+    }
+    print_line("\nsuspensions");
+    for (user, Suspension { officer, since, reason, .. }) in governance.suspensions.iter() {
+        print_line(&format!("  {user} suspended by {officer} since {since}: {reason:?}"));
     }
     print_line("\nquorums");
     print_indented(&governance.quorums);

@@ -7,10 +7,11 @@ use strongroom_chains_testkit::{
     scenario,
 };
 use strongroom_domain::{
-    Amount, Command, Date,
+    Amount, Command, Date, SuspensionId,
     approval_key::VoteEvidence,
     approval_message::Vote,
     bulk_approval_message,
+    governance::UserSuspended,
     proposal::{BookTransfer, Subject},
     transfer::Stopped,
 };
@@ -220,4 +221,24 @@ async fn as_of_refuses_a_corrupt_log() {
     std::fs::write(&file, export_bytes(&pairs)).unwrap();
     let (code, output) = run(&["as-of", "5", file.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Altered.exit_code()), "{output}");
+}
+
+#[tokio::test]
+async fn as_of_shows_who_was_suspended_then() {
+    let mut ledger = scenario::genesis_only();
+    ledger.run(Command::SuspendUser(UserSuspended {
+        suspension: SuspensionId(uuid::Uuid::from_u128(1)),
+        user: ANN,
+        officer: SECURITY_OFFICER,
+        reason: "a stolen laptop".to_owned(),
+    }));
+    let dir = LogDir::new(&ledger).await;
+    let log = dir.log.to_str().unwrap();
+    for (position, is_suspended) in [("1", false), ("2", true)] {
+        let (_, page) = run(&["as-of", position, log]);
+        assert_eq!(page.contains(&format!("{ANN} suspended by")), is_suspended, "{page}");
+        let (_, output) = run(&["--json", "as-of", position, log]);
+        let state: serde_json::Value = serde_json::from_str(&output).unwrap();
+        assert_eq!(state["suspensions"][ANN.to_string()].is_object(), is_suspended);
+    }
 }

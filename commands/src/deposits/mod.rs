@@ -30,7 +30,7 @@ mod skipped;
 #[cfg(test)]
 mod tests;
 
-pub use cursor::{Cursor, CursorStore};
+pub use cursor::{Cursor, CursorStore, ResumePoints};
 
 use self::{
     block_history::BlockHistory,
@@ -99,6 +99,7 @@ pub struct ChainScratch {
     /// The last blocks that were read.
     block_history: BlockHistory,
     skipped: Skipped,
+    resume_points: ResumePoints,
     /// The number of consecutive failures to read the next block.
     failures: u32,
     /// The deposits that a reorg can still undo.
@@ -328,6 +329,8 @@ impl Reader<'_> {
         if !heights.is_empty() {
             tracing::warn!(network = %self.network, ?heights, "dropping skipped blocks below birth_height");
         }
+        let resume_points =
+            cursor.as_ref().map(|cursor| cursor.earlier.clone()).unwrap_or_default();
         let block_history = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
         let block_history = block_history.unwrap_or_else(|| BlockHistory::from_birth(birth));
         Ok(ChainScratch {
@@ -336,6 +339,7 @@ impl Reader<'_> {
             recent: self.recent_deposits(&block_history),
             block_history,
             skipped,
+            resume_points,
             failures: 0,
             verified: VerifiedBlocks::default(),
             failed_steps: 0,
@@ -399,35 +403,41 @@ impl Reader<'_> {
         &self.blocks.bus
     }
 
-    /// Returns the cursor if this log has every entry that was there when it was saved. An
-    /// unavailable store or log is an error, because starting without a cursor would overwrite it.
+    /// Returns the latest cursor for which this log has every entry that was there when it was saved.
+    /// An unavailable store or log is an error, because starting without a cursor would overwrite it.
     async fn trusted_cursor(&self) -> Result<Option<Cursor>, StepError> {
-        let Some(cursor) = self.blocks.cursors.load(self.network).await? else { return Ok(None) };
         let log = self.bus().log();
-        let position = cursor.log.position;
-        if (Position::FIRST..=log.head().position).contains(&position) {
-            let entries = log.read_from(position, 1).await?;
-            if entries.first().is_some_and(|entry| entry.leaf() == cursor.log.leaf) {
-                return Ok(Some(cursor));
+        let mut candidate = self.blocks.cursors.load(self.network).await?;
+        while let Some(cursor) = candidate {
+            let position = cursor.log.position;
+            if (Position::FIRST..=log.head().position).contains(&position) {
+                let entries = log.read_from(position, 1).await?;
+                if entries.first().is_some_and(|entry| entry.leaf() == cursor.log.leaf) {
+                    return Ok(Some(cursor));
+                }
             }
+            tracing::warn!(
+                network = %self.network, %position,
+                "the scan cursor is ahead of the log or belongs to another one: rescanning earlier blocks"
+            );
+            candidate = cursor.earlier.into_cursor();
         }
-        tracing::warn!(
-            network = %self.network,
-            "the scan cursor is ahead of the log or belongs to another one: rescanning from birth_height"
-        );
         Ok(None)
     }
 
-    async fn save_cursor(&self, scratch: &ChainScratch) -> Result<(), StepError> {
+    async fn save_cursor(&self, scratch: &mut ChainScratch) -> Result<(), StepError> {
         let log = self.bus().log().head();
         let blocks = scratch.block_history.blocks();
         let skipped = scratch.skipped.clone();
-        self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log }).await
+        let is_complete = skipped.unreadable().len() == 0;
+        scratch.resume_points.advance(blocks.last(), is_complete.then_some(log));
+        let earlier = scratch.resume_points.clone();
+        self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log, earlier }).await
     }
 
     /// Saves the cursor and only logs a failure, because a stale cursor just makes a restart read
     /// some blocks again.
-    async fn try_save_cursor(&self, scratch: &ChainScratch) {
+    async fn try_save_cursor(&self, scratch: &mut ChainScratch) {
         if let Err(error) = self.save_cursor(scratch).await {
             tracing::warn!(network = %self.network, %error, "can't save the scan cursor");
         }

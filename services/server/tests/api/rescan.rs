@@ -103,3 +103,31 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     assert_eq!(take_downloads(), (120..=TIP).collect::<Vec<_>>());
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_rollback_only_recent_blocks_are_read_again() {
+    let home = ServerHome::new();
+    let downloads = Downloads::default();
+    let config = node(Arc::clone(&downloads)).await;
+    let run = |words: &[&str]| admin(&[words, &["--config", &home.server_config()]].concat());
+    let [older, newer] = ["older", "newer"].map(|name| home.path(name).display().to_string());
+    let server = home.serve_with(&config).await;
+    until_at_tip(&server).await;
+    run(&["backup", "--out", &older]).unwrap();
+    // The cursor is saved again after an entry that the log then loses.
+    let body = json!({ "asset": "litecoin-regtest/ltc" });
+    assert!(server.post(&home.token("ian"), "/accounts", "key", &body).await.status < 300);
+    run(&["rescan", "litecoin-regtest", "--from", "230"]).unwrap();
+    run(&["backup", "--out", &newer]).unwrap();
+    server.stop().await;
+
+    fs::copy(home.path("newer/state.db"), home.path("older/state.db")).unwrap();
+    fs::remove_dir_all(home.path("data")).unwrap();
+    run(&["restore", &older]).unwrap();
+    downloads.lock().unwrap().clear();
+    let server = home.serve_with(&config).await;
+    until_at_tip(&server).await;
+    let lowest = downloads.lock().unwrap().iter().copied().min().unwrap();
+    assert!((111..=230).contains(&lowest), "the scan resumed at {lowest}");
+    server.stop().await;
+}

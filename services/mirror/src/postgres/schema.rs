@@ -6,6 +6,7 @@
 //! that the reader chose, or the latest.
 
 use std::fmt::Write as _;
+use strongroom_domain::Network;
 use strongroom_projections::{Column, Kind, PROJECTIONS, Projection};
 
 const SCHEMA: &str = include_str!("schema.sql");
@@ -21,6 +22,9 @@ pub(crate) fn schema() -> String {
     let (before, after) = SCHEMA.split_once(PROJECTIONS_MARKER).unwrap_or((SCHEMA, ""));
     let projections: String =
         PROJECTIONS.iter().map(|projection| projection_sql(projection)).collect();
+    let own_nodes = Network::ALL.into_iter().filter(|network| network.has_own_node());
+    let own_nodes: Vec<_> = own_nodes.map(|network| quoted(&network.to_string())).collect();
+    let after = after.replace(":own_node_networks", &own_nodes.join(", "));
     format!("{before}{projections}{after}")
 }
 

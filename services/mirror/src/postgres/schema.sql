@@ -128,15 +128,20 @@ COMMENT ON VIEW own_funds IS 'The house accounts, which hold the institution''s 
 COMMENT ON COLUMN own_funds.client IS 'The ID under which the institution keeps the account. It has no client account.';
 
 CREATE VIEW coverage AS
-SELECT b.asset, s.owed, s.own_funds, s.held, trunc(s.held / nullif(s.owed, 0), 4) AS ratio, b.entry, m.log_size, m.log_root
+SELECT b.asset, s.owed, s.own_funds, s.held, n.unverified, trunc(s.held / nullif(s.owed, 0), 4) AS ratio, b.entry,
+  m.log_size, m.log_root
 FROM projections.balances b
+  CROSS JOIN LATERAL (SELECT coalesce(sum((h.custody ->> 'debits')::numeric - (h.custody ->> 'credits')::numeric), 0) AS unverified
+    FROM projections.holdings h JOIN projections.wallets w ON w.wallet = h.wallet
+    WHERE h.asset = b.asset AND w.network IN (:own_node_networks)) n
   CROSS JOIN LATERAL (SELECT (b.clients ->> 'credits')::numeric - (b.clients ->> 'debits')::numeric AS owed,
     (b.house ->> 'credits')::numeric - (b.house ->> 'debits')::numeric AS own_funds,
-    (b.custody ->> 'debits')::numeric - (b.custody ->> 'credits')::numeric AS held) s
+    (b.custody ->> 'debits')::numeric - (b.custody ->> 'credits')::numeric - n.unverified AS held) s
   CROSS JOIN log.moment m;
 COMMENT ON VIEW coverage IS 'By asset and according to the log: what clients are owed, the institution''s own funds, and what wallets hold for both.';
-COMMENT ON COLUMN coverage.held IS 'Includes a Lightning node, whose balance is only the server''s word. reserves.held does not.';
-COMMENT ON COLUMN coverage.own_funds IS 'The house accounts, before network fees and overdrafts that the institution has borne. Net own funds are held less owed.';
+COMMENT ON COLUMN coverage.held IS 'What on-chain wallets hold.';
+COMMENT ON COLUMN coverage.unverified IS 'The balance of a Lightning node. It is only the server''s word, so it is not a part of held.';
+COMMENT ON COLUMN coverage.own_funds IS 'The house accounts, before network fees and overdrafts that the institution has borne. Net own funds are held plus unverified, less owed.';
 COMMENT ON COLUMN coverage.ratio IS 'held divided by owed. Own funds raise it above 1. Empty if clients are owed nothing.';
 
 CREATE VIEW movements AS

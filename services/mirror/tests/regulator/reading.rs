@@ -1,6 +1,7 @@
 //! What a regulator reads from exports, and what queries return.
 
 use crate::run;
+use sqlx::{Connection as _, PgConnection};
 use std::{
     fs,
     io::{Read as _, Write as _},
@@ -144,6 +145,21 @@ fn an_invalid_attempt_is_a_finding() {
     assert_eq!(exit_code, 0, "{output}");
     let findings = mirror.asks("SELECT kind, entry FROM findings", &[]);
     assert_eq!(findings[0], format!("invalid_attempt,{}", mirror.pairs.len()));
+}
+
+#[test]
+fn a_lightning_nodes_balance_covers_nothing() {
+    let mirror = Mirror::new();
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    let sql = "SELECT owed, held, unverified, ratio FROM coverage WHERE asset LIKE 'litecoin%'";
+    assert_eq!(mirror.asks(sql, &[])[0], "700000,700000,0,1.0000");
+    // The sample log has no Lightning node, and only its network tells one from another wallet.
+    let as_node = "UPDATE history.wallets SET network = 'lightning' WHERE network LIKE 'litecoin%'";
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let mut db = PgConnection::connect(&mirror.database).await.unwrap();
+        sqlx::raw_sql(as_node).execute(&mut db).await.unwrap();
+    });
+    assert_eq!(mirror.asks(sql, &[])[0], "700000,0,700000,0.0000");
 }
 
 #[test]

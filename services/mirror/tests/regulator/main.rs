@@ -6,6 +6,7 @@
     reason = "a test that does not hold stops"
 )]
 
+mod agreement;
 mod following;
 mod reading;
 

@@ -21,7 +21,7 @@ use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
 /// The views of services/mirror/src/postgres/schema.sql, except the one that reports the age of the data.
-const VIEWS: [&str; 11] = [
+pub(crate) const VIEWS: [&str; 11] = [
     "positions",
     "own_funds",
     "coverage",
@@ -45,7 +45,7 @@ fn code(fault: Fault) -> i32 {
 }
 
 /// A mirror's database, and a directory for the files that it reads.
-struct Mirror {
+pub(crate) struct Mirror {
     directory: tempfile::TempDir,
     /// The institution's entries. They are the same for every mirror, because keys and times are
     /// fixed.
@@ -59,14 +59,14 @@ impl Mirror {
         Self::supervising(scenario::sample().entries)
     }
 
-    fn supervising(pairs: Vec<RawEntry>) -> Self {
+    pub(crate) fn supervising(pairs: Vec<RawEntry>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let genesis = leaf_hash(&pairs[0].entry).to_string();
         Self { directory, pairs, genesis, database: cluster().database() }
     }
 
     /// Reads an export of these entries.
-    fn reads(&self, pairs: &[RawEntry], more: &[&str]) -> (i32, String) {
+    pub(crate) fn reads(&self, pairs: &[RawEntry], more: &[&str]) -> (i32, String) {
         let export = self.directory.path().join("export.jsonl");
         fs::write(&export, export_bytes(pairs)).unwrap();
         let arguments = ["postgres", "read", export.to_str().unwrap(), "--genesis", &self.genesis];
@@ -74,7 +74,7 @@ impl Mirror {
     }
 
     /// Runs a query, and returns the result as sorted CSV.
-    fn asks(&self, sql: &str, more: &[&str]) -> Vec<String> {
+    pub(crate) fn asks(&self, sql: &str, more: &[&str]) -> Vec<String> {
         let mut program = Command::new(crate::PROGRAM);
         program.args(["postgres", "query", sql, "--database", &self.database]).args(more);
         let done = program.output().unwrap();

@@ -27,15 +27,10 @@ use futures::{
     stream::FuturesUnordered,
 };
 use serde_json::{Value, json};
-use strongroom_api_types::{
-    BookTransferLeg, CreateBookTransfer, RequestTransaction, RequestedCall,
-};
-use strongroom_chains::{Payable, payable};
+use strongroom_api_types::{CreateBookTransfer, LoggedWithdrawal, OrderMatch, RequestTransaction};
 use strongroom_domain::{
-    AccountId, Amount, Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream,
-    TransferId,
+    Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream,
     approval_message::Vote,
-    call::{Call, Function},
     policy::Label,
     proposal::{ProposalEvent, Subject},
 };
@@ -427,128 +422,35 @@ impl AccountingSystem {
 }
 
 /// Returns the name of the first field in which the proposal differs from the order.
-///
-/// The comparison functions destructure exhaustively, so a new field doesn't compile until it is
-/// compared. They ignore `expires_in_s` and `auto_sign`, because the server can submit an order as
-/// late as it likes anyway.
 fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Option<&'static str>> {
     if let Subject::Transfer(transfer) = subject {
         return Ok(withdrawal_difference(&transfer.intent, &serde_json::from_slice(order)?));
     }
-    let CreateBookTransfer { external_id, order_date, from, to, expires_in_s: _ } =
-        serde_json::from_slice(order)?;
+    let order: CreateBookTransfer = serde_json::from_slice(order)?;
     let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
-    Ok(first_unequal(&[
-        ("external_id", external_id == book_transfer.external_id),
-        ("order_date", order_date == Some(book_transfer.order_date)),
-        ("from", has_same_legs(&from, &book_transfer.from)),
-        ("to", has_same_legs(&to, &book_transfer.to)),
-    ]))
+    Ok(differing_field(order.compare(book_transfer)))
 }
 
-/// Compares the legs of a book transfer. The order must be in base units, because the server could
-/// lie about an asset's decimals.
-fn has_same_legs(ordered: &[BookTransferLeg], proposed: &BTreeMap<AccountId, Amount>) -> bool {
-    let leg = |BookTransferLeg { account_id, amount, amount_decimal }: &BookTransferLeg| {
-        Some((*account_id, amount.filter(|_| amount_decimal.is_none())?))
-    };
-    let legs: Option<BTreeMap<_, _>> = ordered.iter().map(leg).collect();
-    ordered.len() == proposed.len() && legs.as_ref() == Some(proposed)
-}
-
+/// The auto-approver has no copy of the log, so it knows neither an account's owner nor the policy.
+/// Given only a function's name, the server could pick another function with that name, so the
+/// order must have its full text.
 fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
-    let RequestTransaction {
-        external_id,
-        order_date,
-        client_id,
-        account_id,
-        wallet_id,
-        asset,
-        amount,
-        amount_decimal,
-        subtract_fee,
-        destination,
-        call,
-        max_fee,
-        max_fee_decimal,
-        priority,
-        fee_account_id,
-        auto_sign: _,
-        expires_in_s: _,
-    } = order;
-    // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
-    let Intent {
-        transfer,
-        external_id: proposed_external_id,
-        account: proposed_account,
-        wallet: proposed_wallet,
-        network,
-        asset: proposed_asset,
-        amount: proposed_amount,
-        subtract_fee: proposed_subtract_fee,
-        destination: proposed_address,
-        request: proposed_invoice,
-        call: proposed_call,
-        to_contract: _,
-        fee_account: proposed_fee_account,
-        max_fee: proposed_max_fee,
-        priority: proposed_priority,
-    } = intent;
-    // The server could lie about who owns an account, so a client ID identifies only the account
-    // derived from it.
-    let account = account_id.or_else(|| client_id.map(|client| AccountId::derive(client, *asset)));
-    // The log accepts each ID once, so the server can't replay an order under a different date.
-    let ordered_id =
-        order_date.map(|day| TransferId::for_order(*proposed_account, external_id, day));
-    // All invoices of a node share one address. They differ in the payment hash, which is part of
-    // the request.
-    let is_payee = payable(*network, destination).is_ok_and(|Payable { to, requested_payment }| {
-        to == *proposed_address
-            && requested_payment.map(|(invoice, _)| invoice) == *proposed_invoice
-    });
-    first_unequal(&[
-        ("external_id", Some(external_id) == proposed_external_id.as_ref()),
-        ("account_id", account == Some(*proposed_account)),
-        ("order_date", ordered_id == Some(*transfer)),
-        ("wallet_id", wallet_id == proposed_wallet),
-        ("asset", asset == proposed_asset),
-        ("amount", *amount == Some(*proposed_amount)),
-        // Orders must be in base units, because the server could lie about an asset's decimals.
-        ("amount_decimal", amount_decimal.is_none()),
-        ("max_fee_decimal", max_fee_decimal.is_none()),
-        ("subtract_fee", subtract_fee == proposed_subtract_fee),
-        ("destination", is_payee),
-        ("priority", priority == proposed_priority),
-        ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
-        // If the order leaves these two to the server, the policy bounds them.
-        ("max_fee", max_fee.is_none_or(|limit| limit == *proposed_max_fee)),
-        ("fee_account_id", fee_account_id.is_none_or(|payer| payer == *proposed_fee_account)),
-    ])
+    let logged = LoggedWithdrawal { intent, client: None, is_blocked: false };
+    let has_only_name = order.call.as_ref().is_some_and(|call| !call.function.contains('('));
+    differing_field(order.compare(logged)).or(has_only_name.then_some("call"))
 }
 
-/// Compares a contract call. The order must give the function's full text: the auto-approver
-/// doesn't know the policy, so given only a name, the server could pick another function with that
-/// name.
-fn is_ordered_call(proposed: Option<&Call>, ordered: Option<&RequestedCall>) -> bool {
-    let Some(Call { function, values }) = proposed else { return ordered.is_none() };
-    let Some(RequestedCall { function: ordered_function, values: ordered_values }) = ordered else {
-        // This function sends the same bytes as a plain transfer.
-        return function.as_str() == Function::RECEIVE;
-    };
-    // The server checksums addresses, which changes the case of their letters.
-    function.as_str() == ordered_function
-        && values.keys().eq(ordered_values.keys())
-        && iter::zip(values.values(), ordered_values.values())
-            .all(|(value, ordered_value)| value.eq_ignore_ascii_case(ordered_value))
-}
-
-fn first_unequal(fields: &[(&'static str, bool)]) -> Option<&'static str> {
-    fields.iter().find(|(_, is_equal)| !is_equal).map(|(field, _)| *field)
+const fn differing_field(result: OrderMatch) -> Option<&'static str> {
+    match result {
+        OrderMatch::Same => None,
+        OrderMatch::Unrelated(field) | OrderMatch::Conflict(field) => Some(field),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use strongroom_domain::{Amount, Network};
+    use strongroom_chains::payable;
+    use strongroom_domain::{Amount, Network, TransferId};
 
     use super::*;
 

@@ -6,7 +6,7 @@ Run it to play a short day in a sandbox. docs/integrate/exchange.md explains eac
 import json, logging, secrets, sqlite3, tempfile, uuid
 from contextlib import closing, contextmanager
 
-from strongroom import ApiError, StrongroomError, is_refundable, matches_order, order_callback, withdrawal
+from strongroom import ApiError, OrderMatch, StrongroomError, compare_order, is_refundable, order_callback, withdrawal
 from strongroom.testing import Sandbox, wait_until
 
 LTC, ETH = "litecoin-regtest/ltc", "ethereum-dev/eth"
@@ -121,13 +121,15 @@ class Exchange:
             return  # The reversal has already taken it.
         # Our orders were debited in advance. Ignoring their postings makes a false reversal harmless.
         elif not db.execute("SELECT 1 FROM orders WHERE transaction_id = ?", (posting.transaction_id,)).fetchone():
-            logging.error("we never ordered posting %s, so its account is frozen", posting.id)
-            db.execute("UPDATE accounts SET frozen = 1 WHERE id = ?", (posting.account_id,))
+            freeze(db, posting.account_id, f"we never ordered posting {posting.id}")
 
     def on_transaction(self, db, transaction):
         order = open_order(db, transaction.external_id)
-        if order is None or not matches_order(order, transaction):
-            return  # Not ours, or a decoy with another date or account.
+        result = compare_order(order, transaction) if order else OrderMatch.UNRELATED
+        if result is OrderMatch.CONFLICT:
+            freeze(db, order["account_id"], f"transaction {transaction.id} differs from our order")
+        if result is not OrderMatch.SAME:
+            return  # Not ours, altered, or a decoy with another date or account.
         db.execute("UPDATE orders SET transaction_id = ? WHERE external_id = ?", (transaction.id, order["external_id"]))
         if is_refundable(order, transaction):  # A failure on chain still costs a fee, whatever the server reports.
             refund(db, order, keep_fee=transaction.state in ("failed", "canceled_on_chain"))
@@ -139,6 +141,11 @@ def credit(db, account_id, amount):
     balance = int(db.execute("SELECT balance FROM accounts WHERE id = ?", (account_id,)).fetchone()[0]) + amount
     db.execute("UPDATE accounts SET balance = ? WHERE id = ?", (str(balance), account_id))
     return balance
+
+
+def freeze(db, account_id, reason):
+    logging.error("account %s is frozen: %s", account_id, reason)
+    db.execute("UPDATE accounts SET frozen = 1 WHERE id = ?", (account_id,))
 
 
 def open_order(db, external_id):

@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from exchange import ETH, LTC, FEE, Exchange, play_day
-from strongroom import ApiError, MirrorHalted, MirrorStale, OutcomeUnknown, Strongroom, StrongroomError, order_callback, withdrawal
+from strongroom import ApiError, ExternalIdConflict, MirrorHalted, MirrorStale, OutcomeUnknown, Strongroom, StrongroomError, order_callback, withdrawal
 from strongroom.testing import wait_until
 
 COIN = {LTC: 10**8, ETH: 10**18}
@@ -281,3 +281,21 @@ def test_an_unordered_withdrawal_is_not_approved_and_freezes_the_account_if_it_i
     user.await_state(forged, "confirmed")
     with pytest.raises(ValueError):
         user.balance(), user.withdraw(10**6)
+
+
+def test_a_substituted_order_is_not_settled_and_freezes_the_account(sandbox, exchange, user):
+    def substitute(order):
+        sandbox.orders[order["external_id"]] = order | {"amount": str(COIN[LTC] // 2)}
+        exchange.sr.transactions.create(sandbox.orders[order["external_id"]])
+
+    # The auto-approvers stand in for humans, who never see the exchange's order.
+    exchange.send, sandbox.callback = substitute, order_callback(sandbox.orders.get, token=sandbox.callback_token)
+    order = user.withdraw(10**6)
+    forged = sandbox.orders[order["external_id"]]
+    wait_until(lambda: exchange.sr.transactions.find(forged).attestations)
+    sandbox.mine(user.network, FINALIZED_AFTER)
+    wait_until(lambda: exchange.sr.transactions.find(forged).finalized_at)
+    assert user.balance() == COIN[LTC] - 10**6 - FEE[LTC]
+    assert exchange.account(user.name, LTC)["frozen"] and exchange.find_order(order["external_id"])
+    with pytest.raises(ExternalIdConflict):
+        exchange.sr.transactions.find(order)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_api_types::{BookTransferLeg, CreateBookTransfer};
+use strongroom_api_types::{BookTransferLeg, CreateBookTransfer, OrderMatch};
 use strongroom_domain::{
     AccountId, Amount, Command, Date, ErrorCode, ProposalId, Refusal, State,
     governance::Role,
@@ -166,7 +166,9 @@ impl Application {
             return self.stop_if_corrupt(Err(index_mismatch()));
         };
         let proposal = ProposalId::for_order(&original.external_id, original.order_date);
-        if !is_same_date || (&original.from, &original.to) != (&order.from, &order.to) {
+        let order_date = requested_date.or(Some(original.order_date));
+        let resolved = CreateBookTransfer { order_date, ..order.into() };
+        if !is_same_date || resolved.compare(&original) != OrderMatch::Same {
             let reason = external_id_used_by_book_transfer(proposal);
             refusal = Some(Refusal::new(ErrorCode::ExternalIdConflict, reason));
         }

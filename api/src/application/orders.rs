@@ -8,15 +8,12 @@
 //! A refused order is *blocked*: a second command records it, which uses up its external ID. Until
 //! that entry exists, as after a crash in between, the order is undecided, and a retry decides it.
 
-use std::{iter, slice};
-
 use serde_json::json;
-use strongroom_api_types::{RequestTransaction, RequestedCall};
+use strongroom_api_types::{LoggedWithdrawal, OrderMatch, RequestTransaction};
 use strongroom_commands::{Request, recorded};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, ClientId, Command, Date, Digest, ErrorCode, Event, Intent,
     RecordedEntry, Refusal, State, Stream, TransferId,
-    call::Function,
     policy::{decimal_places, parse_amount},
     reasons,
     transfer::{Blocked, Refused, TransferEvent},
@@ -72,33 +69,19 @@ impl WithdrawalOrder {
         Digest::tagged("strongroom/blocked-order/v1", &[&fields.to_string()])
     }
 
-    /// Whether `intent` is what this order requests. A field that the order leaves to the server
-    /// doesn't count.
-    fn matches(&self, intent: &Intent) -> bool {
-        let request = &self.request;
-        let is_payee =
-            strongroom_chains::payable(intent.network, &request.destination).is_ok_and(|payee| {
-                payee.to == intent.destination
-                    && payee.requested_payment.map(|(invoice, _)| invoice) == intent.request
-            });
-        is_payee
-            && request.fee_account_id.is_none_or(|account| account == intent.fee_account)
-            && self.max_fee.is_none_or(|max_fee| max_fee == intent.max_fee)
-            && (request.wallet_id, request.asset) == (intent.wallet, intent.asset)
-            && (self.amount, request.subtract_fee) == (intent.amount, intent.subtract_fee)
-            && request.priority == intent.priority
-            && is_same_call(request.call.as_ref(), intent)
+    /// Compares the order with one of its client's withdrawals. An order without a date takes the
+    /// withdrawal's.
+    fn compare(&self, intent: &Intent, is_blocked: bool) -> OrderMatch {
+        let resolved = RequestTransaction {
+            order_date: self.request.order_date.or_else(|| intent.order_date()),
+            amount: Some(self.amount),
+            amount_decimal: None,
+            max_fee: self.max_fee,
+            max_fee_decimal: None,
+            ..self.request.clone()
+        };
+        resolved.compare(LoggedWithdrawal { intent, client: Some(self.client), is_blocked })
     }
-}
-
-fn is_same_call(requested: Option<&RequestedCall>, intent: &Intent) -> bool {
-    let Some(call) = intent.call.as_deref() else { return requested.is_none() };
-    let Some(requested) = requested else { return call.function.as_str() == Function::RECEIVE };
-    // The log has addresses with their checksum, which changes the case of their letters.
-    Function::find(slice::from_ref(&call.function), &requested.function, intent.asset).is_ok()
-        && call.values.keys().eq(requested.values.keys())
-        && iter::zip(call.values.values(), requested.values.values())
-            .all(|(logged, sent)| logged.eq_ignore_ascii_case(sent))
 }
 
 /// The withdrawal that an identical order created.
@@ -261,18 +244,20 @@ impl Application {
         filter.cells.push(("client", order.client.to_string().into()));
         let found = self.order_entry(&TRANSFERS, filter, request.order_date).await?;
         let Some((entry, is_same_date)) = found else { return Ok(None) };
-        let (intent, is_same) = if let Command::RequestTransfer { intent, .. } = &entry.command {
-            (intent, order.matches(intent) && !order.is_deferred())
-        } else if let Command::RequestDeferredTransfer { intent, .. } = &entry.command {
-            (intent, order.matches(intent) && order.is_deferred())
-        } else if let Command::BlockTransfer(blocked) = &entry.command {
-            (&blocked.intent, blocked.fingerprint == order.fingerprint())
-        } else {
-            return self.stop_if_corrupt(Err(index_mismatch()));
-        };
+        let (intent, is_same_request) =
+            if let Command::RequestTransfer { intent, .. } = &entry.command {
+                (intent, !order.is_deferred())
+            } else if let Command::RequestDeferredTransfer { intent, .. } = &entry.command {
+                (intent, order.is_deferred())
+            } else if let Command::BlockTransfer(blocked) = &entry.command {
+                (&blocked.intent, blocked.fingerprint == order.fingerprint())
+            } else {
+                return self.stop_if_corrupt(Err(index_mismatch()));
+            };
         let transfer = intent.transfer;
-        let is_same_account = request.account_id.is_none_or(|account| account == intent.account);
-        if !(is_same && is_same_date && is_same_account) {
+        let is_blocked = matches!(entry.command, Command::BlockTransfer(_));
+        let is_same_order = order.compare(intent, is_blocked) == OrderMatch::Same;
+        if !(is_same_order && is_same_request && is_same_date) {
             let reason = reasons::external_id_used_by_transfer(transfer);
             let refusal = Refusal::new(ErrorCode::ExternalIdConflict, reason);
             return Err(ApiError::RefusedAndRecorded { refusal, transfer });

@@ -1,8 +1,10 @@
-//! The request bodies that both the API and the auto-approver parse.
+//! Orders, which both the API and the auto-approver parse and compare with the log.
 //!
-//! An auto-approver compares each proposal with the original request, as the institution's
-//! accounting system returns it. Sharing these types makes a new field a compile error until that
-//! comparison covers it. Their doc comments are part of the OpenAPI document.
+//! The doc comments of the request bodies are part of the OpenAPI document.
+
+mod comparison;
+
+pub use comparison::{LoggedWithdrawal, OrderMatch};
 
 use std::collections::BTreeMap;
 

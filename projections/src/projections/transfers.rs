@@ -73,6 +73,8 @@ pub static TRANSFERS: Projection = Projection {
         Column::boolean("subtract_fee", "Whether the network's fee comes out of `amount`."),
         Column::address("destination", "The address that is paid.").found_by(Lookup::Whole)
         .filterable(),
+        Column::text("invoice", "lnbc2500u1pvjluez", "The invoice that is paid, if any, in lowercase. `destination` is then its node.")
+            .optional(),
         Column::text(
             "destination_label",
             "exchange",
@@ -92,12 +94,14 @@ pub static TRANSFERS: Projection = Projection {
             "max_fee",
             "The most that the fee account pays in network fees, in base units of the native asset.",
         ),
+        Column::amount("requested_max_fee", "`max_fee` as it was requested, before any quorum raised it."),
         Column::amount("fee_subsidy", "The most that the gas station pays above `max_fee`.").optional(),
         Column::one_of(
             "priority",
             &["low", "medium", "high"],
             "How quickly the transfer should confirm. A speed-up sets it to `high`.",
         ),
+        Column::one_of("requested_priority", &["low", "medium", "high"], "`priority` as it was requested, before any speed-up."),
         Column::boolean("auto_sign", "Whether signing starts by itself after the approval, without a call to `/sign`."),
         Column::time("released_at", "If `auto_sign` is false: when `/sign` released the transfer.").optional(),
         Column::id(
@@ -471,6 +475,8 @@ fn common_columns(logged: &LoggedEvent<'_>, intent: &Intent, priced: Option<&Val
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
         "priority": intent.priority, "auto_sign": true,
         "max_fee": intent.max_fee, "changed_at": logged.time, "call": call,
+        "requested_max_fee": intent.max_fee, "requested_priority": intent.priority,
+        "invoice": intent.request.as_ref().map(|invoice| &invoice.text),
     });
     joined(joined(columns, unattested()), value_columns(priced))
 }

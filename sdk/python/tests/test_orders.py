@@ -1,22 +1,46 @@
 """Order builders, the refund rule, the order callback and the tolerance of models."""
 
 import asyncio
+import json
 from datetime import date
+from pathlib import Path
 from urllib.parse import quote
 
 import httpx
 import pytest
 
-from strongroom import UNPAID_STATES, Event, book_transfer, is_refundable, models, order_callback, withdrawal
+from strongroom import UNPAID_STATES, Event, OrderMatch, book_transfer, compare_order, is_refundable, models, order_callback, withdrawal
 from strongroom.testing import serve
 
 FIELDS = dict(external_id="w-1", wallet_id="w", asset="bitcoin/btc", destination="bc1", order_date=date(2027, 1, 4))
 LOGGED = dict(external_id="w-1", order_date="2027-01-04", client_id="c", account_id="a", asset="bitcoin/btc", state="canceled")
+GROUPS = json.loads((Path(__file__).parents[2] / "order-vectors.json").read_text())["groups"]
 HOSTILE_ID = "orders/ä %2F?#/.."
 
 
+def model(found):
+    """Parses the fields that `found` has, and requires no others."""
+    if found["object"] == "book_transfer":
+        legs = {side: [models.Leg(asset="", amount_decimal=None, **leg) for leg in found[side]] for side in ("from", "to")}
+        return models.BookTransfer.model_construct(**found | legs)
+    amounts = {name: int(found[name]) for name in ("amount", "max_fee", "requested_max_fee")}
+    return models.Transaction.model_construct(**found | amounts | {"call": found["call"] and models.TransactionCall(**found["call"])})
+
+
 def transaction(**changes):
-    return models.Transaction.model_construct(**LOGGED | changes)
+    return model(GROUPS[0]["found"] | FIELDS | LOGGED | changes)
+
+
+@pytest.mark.parametrize("group, case", [pytest.param(group, case, id=case["name"]) for group in GROUPS for case in group["cases"]])
+def test_the_comparison_agrees_with_the_shared_vectors(group, case):
+    order, found = group["order"] | case.get("order", {}), model(group["found"] | case.get("found", {}))
+    assert compare_order(order, found).value == case["result"]
+    assert is_refundable(order, found) == (case["result"] == "same")
+
+
+def test_a_conflict_cannot_pass_for_a_match():
+    with pytest.raises(TypeError):
+        bool(OrderMatch.CONFLICT)
 
 
 @pytest.mark.parametrize("amount", [0.5, 1.0, True, "1", -1, 2**128, None])
@@ -40,7 +64,7 @@ def test_only_the_orders_own_unpaid_transaction_is_refundable(payer):
 
 def test_the_refund_rule_covers_book_transfers():
     order = book_transfer(external_id="w-1", from_={"a": 1}, to={"b": 1}, order_date=date(2027, 1, 4))
-    assert is_refundable(order, models.BookTransfer.model_construct(**LOGGED))
+    assert is_refundable(order, model(order | {"object": "book_transfer", "state": "canceled"}))
     assert not is_refundable(order, transaction())
 
 

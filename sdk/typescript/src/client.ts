@@ -1,7 +1,8 @@
 // One method for each operation of the public OpenAPI document, which provides its types.
 
+import { ExternalIdConflict } from "./errors.js";
 import type { BookTransfer, Event, EventType, Transaction } from "./objects.js";
-import { type BookTransferOrder, type Order, type WithdrawalOrder, matchesOrder } from "./orders.js";
+import { type BookTransferOrder, type Order, type WithdrawalOrder, compareOrder } from "./orders.js";
 import type { paths } from "./schema.js";
 import { type Call, type ClientOptions, type RequestOptions, Transport } from "./transport.js";
 
@@ -47,7 +48,12 @@ function operations(transport: Transport) {
     transport.send<Result<P, M>>({ ...options, method, path, id });
   const find = <O extends Order, T extends Transaction | BookTransfer>(path: Path<"get">) => async (order: O, options?: RequestOptions) => {
     for await (const found of items<T>({ ...options, method: "get", path, query: { external_id: order.external_id } })) {
-      if (matchesOrder(order, found)) return found;
+      const result = compareOrder(order, found);
+      if (result === "same") return found;
+      if (result === "conflict") {
+        const detail = `${found.id} has the order's external ID, but makes a different payment. Keep the funds locked, and investigate`;
+        throw new ExternalIdConflict(422, { code: "external_id_conflict", detail, [`${found.object}_id`]: found.id });
+      }
     }
     return undefined;
   };

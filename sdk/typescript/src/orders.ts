@@ -1,6 +1,7 @@
 // Builds orders, serves them to auto-approvers, and decides when one may be refunded.
 
 import { createHash, timingSafeEqual } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import type { BookTransfer, Schemas, Transaction } from "./objects.js";
 
 type WithdrawalFields = Omit<Schemas["RequestTransaction"], "amount" | "amount_decimal" | "max_fee" | "max_fee_decimal">;
@@ -28,17 +29,72 @@ export function bookTransfer(fields: BookTransferFields<bigint>): BookTransferOr
 }
 
 /**
- * Whether `found` is the log's record of this very order. The external ID alone doesn't show that,
- * because a compromised server can log a decoy with another date or account.
+ * How a transaction or book transfer in the log relates to an order.
+ *
+ * - `same`: it is the order's own, and pays exactly what was ordered.
+ * - `unrelated`: it has another external ID, date or payer, so its outcome isn't the order's.
+ * - `conflict`: it has all three, but makes a different payment. Neither settle nor refund the order.
  */
-export function matchesOrder(order: Order, found: Transaction | BookTransfer): boolean {
+export type OrderMatch = "same" | "unrelated" | "conflict";
+
+/**
+ * Compares an order with an object from a mirror. The external ID alone shows nothing, because a
+ * compromised server can log any payment under it.
+ */
+export function compareOrder(order: Order, found: Transaction | BookTransfer): OrderMatch {
   const isSame = (ours: string | null | undefined, theirs: string | null) => !!ours && ours === theirs;
-  if (!isSame(order.external_id, found.external_id) || !isSame(order.order_date, found.order_date)) return false;
-  if ("from" in order) return found.object === "book_transfer";
-  if (found.object !== "transaction") return false;
-  const { client_id, account_id, asset } = found as Transaction;
-  if (order.account_id) return isSame(order.account_id.toLowerCase(), account_id);
-  return isSame(order.client_id?.toLowerCase(), client_id) && order.asset === asset;
+  if (!isSame(order.external_id, found.external_id) || !isSame(order.order_date, found.order_date)) return "unrelated";
+  if (found.object !== ("from" in order ? "book_transfer" : "transaction")) return "unrelated";
+  if ("from" in order) {
+    const { from, to } = found as BookTransfer;
+    return hasSameLegs(order.from, from) && hasSameLegs(order.to, to) ? "same" : "conflict";
+  }
+  const transaction = found as Transaction;
+  const payer = order.account_id ? "account_id" : "client_id";
+  if (!isSame(order[payer], transaction[payer])) return "unrelated";
+  return hasSameTerms(order, transaction) ? "same" : "conflict";
+}
+
+function hasSameLegs(ordered: Schemas["BookTransferLeg"][], logged: Leg<string>[]): boolean {
+  const sorted = (legs: typeof ordered) => legs.map((leg) => `${leg.account_id} ${leg.amount}`).sort();
+  return ordered.every((leg) => leg.amount_decimal == null) && isDeepStrictEqual(sorted(ordered), sorted(logged));
+}
+
+function hasSameTerms(order: Schemas["RequestTransaction"], found: Transaction): boolean {
+  // The log has neither the invoice nor the call of an order that was blocked on arrival.
+  const isBlocked = found.state === "blocked" && found.approval_id === null;
+  const invoice = order.destination.trim().toLowerCase().replace(/^lightning:/, "");
+  const isInvoice = found.network.startsWith("lightning") && invoice.startsWith("ln");
+  return (
+    (isInvoice ? isBlocked || invoice === found.invoice : found.invoice === null && isSameAddress(order.destination, found)) &&
+    order.wallet_id === found.wallet_id &&
+    order.asset === found.asset &&
+    order.amount === found.amount &&
+    (order.amount_decimal ?? order.max_fee_decimal) == null &&
+    (order.subtract_fee ?? false) === found.subtract_fee &&
+    (order.priority ?? "medium") === found.requested_priority &&
+    (isBlocked || isSameCall(order.call, found.call)) &&
+    (order.max_fee == null || order.max_fee === found.requested_max_fee) &&
+    (order.fee_account_id == null || order.fee_account_id === found.fee_account_id)
+  );
+}
+
+/** The log has the canonical form: hexadecimal is checksummed and padded, Bech32 is lowercase, and CashAddr has its prefix. */
+function isSameAddress(ordered: string, { destination: logged, network }: Transaction): boolean {
+  const unpadded = (address: string) => address.toLowerCase().replace(/^0x0*/, "0x");
+  if (logged.startsWith("0x")) return unpadded(ordered) === unpadded(logged);
+  // A Solana address has no checksum, so its lowercase form can be another valid address.
+  return ordered === logged || (!network.startsWith("solana") && [logged, logged.split(":").pop()].includes(ordered.toLowerCase()));
+}
+
+function isSameCall(ordered: WithdrawalOrder["call"], logged: Transaction["call"]): boolean {
+  if (!logged) return !ordered;
+  // This function sends the same bytes as a plain transfer.
+  if (!ordered) return logged.function === "receive()";
+  const withoutChecksums = (values: unknown) =>
+    new Map(Object.entries(values as Record<string, string>).map(([name, value]) => [name, value.startsWith("0x") ? value.toLowerCase() : value]));
+  const isNamed = [logged.function, logged.function.split("(")[0]].includes(ordered.function);
+  return isNamed && isDeepStrictEqual(withoutChecksums(ordered.values ?? {}), withoutChecksums(logged.values));
 }
 
 /**
@@ -46,7 +102,7 @@ export function matchesOrder(order: Order, found: Transaction | BookTransfer): b
  * serving an order when you refund it. The network may still have charged a fee, which has a posting.
  */
 export function isRefundable(order: Order, found: Transaction | BookTransfer | undefined): boolean {
-  return found !== undefined && matchesOrder(order, found) && UNPAID.includes(found.state);
+  return found !== undefined && compareOrder(order, found) === "same" && UNPAID.includes(found.state);
 }
 
 /**

@@ -3174,6 +3174,11 @@ export interface components {
              */
             initiator_id: string | null;
             /**
+             * @description The invoice that is paid, if any, in lowercase. `destination` is then its node.
+             * @example lnbc2500u1pvjluez
+             */
+            invoice: string | null;
+            /**
              * @description The position of the last log entry that changed the object.
              * @example 1
              */
@@ -3231,6 +3236,22 @@ export interface components {
              * @example 2026-01-31T12:00:00Z
              */
             released_at: string | null;
+            /**
+             * @description `max_fee` as it was requested, before any quorum raised it.
+             * @example 50000000
+             */
+            requested_max_fee: string;
+            /**
+             * @description `requested_max_fee` in whole units.
+             * @example 0.50000000
+             */
+            requested_max_fee_decimal: string | null;
+            /**
+             * @description `priority` as it was requested, before any speed-up.
+             * @example low
+             * @enum {string}
+             */
+            requested_priority: "low" | "medium" | "high";
             /**
              * @description `pending_screening`: awaits compliance. `pending_approval`: awaits its quorum. `approved`: awaits its time lock, funds or release. `signing`, `signed`, `broadcast`: in flight. `confirmed`: paid, and final once `finalized_at` is set. `blocked`: unpaid, refused by a rule, the policy or compliance. `rejected`: unpaid, rejected by approvers. `canceled`: unpaid, canceled by its initiator. `stopped`: unpaid, stopped by a security officer. `expired`: unpaid, because its approval request expired. `failed`: unpaid, because it couldn't be built or failed on chain. `canceled_on_chain`: unpaid, replaced by a cancellation.
              * @example pending_screening

@@ -1,13 +1,25 @@
 // Order builders, the refund rule and the order callback.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Hono } from "hono";
-import { type Order, type Transaction, bookTransfer, isRefundable, orderCallback, withdrawal } from "strongroom";
+import { type Order, type Transaction, bookTransfer, compareOrder, isRefundable, orderCallback, withdrawal } from "strongroom";
 
 const fields = { external_id: "w-1", client_id: "c", wallet_id: "w", asset: "a", amount: 2n ** 100n, destination: "d" };
 const order = withdrawal({ ...fields, order_date: "2027-01-04" });
 const legs = [{ account_id: "a", amount: 5n }];
+const { groups } = JSON.parse(readFileSync(new URL("../../order-vectors.json", import.meta.url), "utf8"));
+
+test("the comparison agrees with the shared vectors", () => {
+  for (const group of groups) {
+    for (const vector of group.cases) {
+      const [ordered, found] = [{ ...group.order, ...vector.order }, { ...group.found, ...vector.found }];
+      assert.equal(compareOrder(ordered, found), vector.result, vector.name);
+      assert.equal(isRefundable(ordered, found), vector.result === "same", vector.name);
+    }
+  }
+});
 
 test("an order is plain JSON, with a date and exact base units", () => {
   const built = withdrawal({ ...fields, max_fee: 0n });
@@ -22,7 +34,7 @@ test("an order is plain JSON, with a date and exact base units", () => {
 });
 
 test("only the order's own unpaid outcome is refundable", () => {
-  const own = { object: "transaction", external_id: "w-1", order_date: "2027-01-04", client_id: "c", account_id: "a", asset: "a", state: "canceled" };
+  const own = { ...groups[0].found, ...order, account_id: "a" };
   const refunds = (order: Order, changes: object) => isRefundable(order, { ...own, ...changes } as Transaction);
   for (const state of ["blocked", "rejected", "canceled", "expired", "failed", "stopped", "canceled_on_chain"]) assert.ok(refunds(order, { state }));
   for (const state of ["pending_screening", "pending_approval", "approved", "signing", "signed", "broadcast", "confirmed", "new"]) {
@@ -34,7 +46,7 @@ test("only the order's own unpaid outcome is refundable", () => {
   const byAccount = { ...order, client_id: undefined, account_id: "a" };
   assert.ok(refunds(byAccount, {}) && !refunds(byAccount, { account_id: "x" }));
   const transfer = bookTransfer({ external_id: "w-1", order_date: "2027-01-04", from: legs, to: legs });
-  assert.ok(refunds(transfer, { object: "book_transfer" }) && !refunds(transfer, {}));
+  assert.ok(refunds(transfer, { ...transfer, object: "book_transfer" }) && !refunds(transfer, {}));
 });
 
 test("the callback decodes an ID exactly once, mounted or with a prefix", async () => {

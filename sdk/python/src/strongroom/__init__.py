@@ -7,7 +7,7 @@ from .callback import OrderCallback, order_callback
 from .client import Strongroom
 from .errors import ApiError, Blocked, ExternalIdConflict, MirrorHalted, MirrorStale, NotAMirror, OutcomeUnknown, StrongroomError, TransportError
 from .events import Event, verify_webhook
-from .orders import UNPAID_STATES, Order, book_transfer, is_refundable, matches_order, withdrawal
+from .orders import UNPAID_STATES, Order, OrderMatch, book_transfer, compare_order, is_refundable, withdrawal
 
 __all__ = [
     "UNPAID_STATES",
@@ -20,14 +20,15 @@ __all__ = [
     "NotAMirror",
     "Order",
     "OrderCallback",
+    "OrderMatch",
     "OutcomeUnknown",
     "Strongroom",
     "StrongroomError",
     "TransportError",
     "WebhookVerificationError",
     "book_transfer",
+    "compare_order",
     "is_refundable",
-    "matches_order",
     "models",
     "order_callback",
     "verify_webhook",

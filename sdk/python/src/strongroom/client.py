@@ -5,13 +5,14 @@ as in `from_`. Amounts are ints in base units. Pass `idempotency_key` to repeat 
 """
 
 from collections.abc import Iterator
-from typing import Any, Generic
+from typing import Any, Generic, TypeVar
 
 import httpx
 
 from . import models
+from .errors import ExternalIdConflict
 from .events import Event
-from .orders import Order, matches_order
+from .orders import Order, OrderMatch, compare_order
 from .transport import Model, Page, Transport, parse, segment
 
 #: How long the server holds a request for events open. The timeout must be longer.
@@ -91,14 +92,31 @@ class Postings(Collection[models.Posting]):
         return self._transport.request("GET", self._at(id, "/receipt")).text
 
 
+_Logged = TypeVar("_Logged", models.Transaction, models.BookTransfer)
+
+
+def _find(order: Order, candidates: Iterator[_Logged]) -> _Logged | None:
+    for found in candidates:
+        result = compare_order(order, found)
+        if result is OrderMatch.SAME:
+            return found
+        if result is OrderMatch.CONFLICT:
+            detail = f"{found.id} has the order's external ID, but makes a different payment. Keep the funds locked, and investigate"
+            raise ExternalIdConflict(422, {"code": "external_id_conflict", "detail": detail, f"{found.object}_id": found.id})
+    return None
+
+
 class Transactions(Collection[models.Transaction]):
     def create(self, order: Order) -> models.Transaction:
         """Sends a `withdrawal()`, which is safe to repeat. `Blocked` shows that it is unpaid, and `OutcomeUnknown` doesn't."""
         return self._transport.order(models.Transaction, self._path, order)
 
     def find(self, order: Order) -> models.Transaction | None:
-        """Returns the order's own transaction. `None` doesn't justify a refund, because the server can still submit the order."""
-        return next((found for found in self.list(external_id=order["external_id"]) if matches_order(order, found)), None)
+        """Returns the order's own transaction. `None` doesn't justify a refund, because the server can still submit the order.
+
+        Raises `ExternalIdConflict` if the log has a different payment in its place.
+        """
+        return _find(order, self.list(external_id=order["external_id"]))
 
     def preview(self, order: Order) -> models.TransferPreview:
         """Returns the custody server's prediction, which the mirror can't verify."""
@@ -127,8 +145,8 @@ class BookTransfers(Collection[models.BookTransfer]):
         return self._transport.order(models.BookTransfer, self._path, order)
 
     def find(self, order: Order) -> models.BookTransfer | None:
-        """Returns the order's own book transfer, or `None` if the log doesn't have it yet."""
-        return next((found for found in self.list(external_id=order["external_id"]) if matches_order(order, found)), None)
+        """Returns the order's own book transfer, like `Transactions.find`."""
+        return _find(order, self.list(external_id=order["external_id"]))
 
 
 class Approvals(Collection[models.Approval]):

@@ -888,6 +888,8 @@ class Transaction(BaseModel):
     """The transaction's ID."""
     initiator_id: str | None = Field(...)
     """The user who requested the transfer. Null if it only moves something between our wallets' addresses."""
+    invoice: str | None = Field(...)
+    """The invoice that is paid, if any, in lowercase. `destination` is then its node."""
     log_position: int
     """The position of the last log entry that changed the object."""
     max_fee: int
@@ -910,6 +912,12 @@ class Transaction(BaseModel):
     """The newest approval request to raise the max fee, or to cancel the transfer on chain."""
     released_at: AwareDatetime | None = Field(...)
     """If `auto_sign` is false: when `/sign` released the transfer."""
+    requested_max_fee: int
+    """`max_fee` as it was requested, before any quorum raised it."""
+    requested_max_fee_decimal: str | None = Field(...)
+    """`requested_max_fee` in whole units."""
+    requested_priority: str
+    """`priority` as it was requested, before any speed-up. Known values: `low`, `medium`, `high`."""
     state: str
     """`pending_screening`: awaits compliance. `pending_approval`: awaits its quorum. `approved`: awaits its time lock, funds or release. `signing`, `signed`, `broadcast`: in flight. `confirmed`: paid, and final once `finalized_at` is set. `blocked`: unpaid, refused by a rule, the policy or compliance. `rejected`: unpaid, rejected by approvers. `canceled`: unpaid, canceled by its initiator. `stopped`: unpaid, stopped by a security officer. `expired`: unpaid, because its approval request expired. `failed`: unpaid, because it couldn't be built or failed on chain. `canceled_on_chain`: unpaid, replaced by a cancellation. Known values: `pending_screening`, `pending_approval`, `approved`, `signing`, `signed`, `broadcast`, `confirmed`, `blocked`, `rejected`, `canceled`, `expired`, `failed`, `canceled_on_chain`, `stopped`."""
     subtract_fee: bool

@@ -1,10 +1,12 @@
-"""Builds orders, and applies the refund rule to them."""
+"""Builds orders, compares them with the log, and applies the refund rule."""
 
+from collections import Counter
 from collections.abc import Mapping
 from datetime import date, datetime, timezone
-from typing import Any
+from enum import Enum
+from typing import Any, NoReturn
 
-from .models import BookTransfer, Transaction
+from .models import BookTransfer, Leg, Transaction, TransactionCall
 
 #: The JSON of a withdrawal or a book transfer. Store it, send it, and return it from the order callback, all unchanged.
 Order = dict[str, Any]
@@ -78,18 +80,82 @@ def book_transfer(
     return order if expires_in_s is None else order | {"expires_in_s": expires_in_s}
 
 
-def matches_order(order: Order, found: Transaction | BookTransfer) -> bool:
-    """Returns whether `found` is the log's record of this order.
+class OrderMatch(Enum):
+    """How a transaction or book transfer in the log relates to an order."""
 
-    The external ID alone doesn't show that: a compromised server can log a decoy with another date or account.
+    #: It is the order's own, and pays exactly what was ordered.
+    SAME = "same"
+    #: It has another external ID, date or payer, so its outcome isn't the order's.
+    UNRELATED = "unrelated"
+    #: It has the order's external ID, date and payer, but makes a different payment. Neither settle nor refund the order.
+    CONFLICT = "conflict"
+
+    def __bool__(self) -> NoReturn:
+        raise TypeError("an OrderMatch has no truth value: compare it with OrderMatch.SAME")
+
+
+def compare_order(order: Order, found: Transaction | BookTransfer) -> OrderMatch:
+    """Compares an order from `withdrawal()` or `book_transfer()` with an object from a mirror.
+
+    The external ID alone shows nothing: a compromised server can log any payment under it.
     """
-    if not order.get("order_date") or (found.external_id, found.order_date) != (order["external_id"], order["order_date"]):
-        return False
+    is_same_kind = ("from" in order) == isinstance(found, BookTransfer)
+    if not is_same_kind or not order.get("order_date") or (found.external_id, found.order_date) != (order["external_id"], order["order_date"]):
+        return OrderMatch.UNRELATED
     if isinstance(found, BookTransfer):
-        return "from" in order
-    if order.get("account_id"):
-        return bool(found.account_id == order["account_id"].lower())
-    return bool(order.get("client_id")) and (found.client_id, found.asset) == (order["client_id"].lower(), order["asset"])
+        is_same = _has_same_legs(order["from"], found.from_) and _has_same_legs(order["to"], found.to)
+    else:
+        payer = "account_id" if order.get("account_id") else "client_id"
+        if not order.get(payer) or order[payer] != getattr(found, payer):
+            return OrderMatch.UNRELATED
+        is_same = _has_same_terms(order, found)
+    return OrderMatch.SAME if is_same else OrderMatch.CONFLICT
+
+
+def _has_same_legs(ordered: list[dict[str, Any]], logged: list[Leg]) -> bool:
+    legs = Counter((leg["account_id"], leg.get("amount"), leg.get("amount_decimal")) for leg in ordered)
+    return legs == Counter((leg.account_id, str(leg.amount), None) for leg in logged)
+
+
+def _has_same_terms(order: Order, found: Transaction) -> bool:
+    # The log has neither the invoice nor the call of an order that was blocked on arrival.
+    is_blocked = found.state == "blocked" and found.approval_id is None
+    invoice = order["destination"].strip().lower().removeprefix("lightning:")
+    if found.network.startswith("lightning") and invoice.startswith("ln"):
+        is_payee = is_blocked or invoice == found.invoice
+    else:
+        is_payee = found.invoice is None and _is_same_address(order["destination"], found)
+    return bool(
+        is_payee
+        and (order["wallet_id"], order["asset"], order.get("amount")) == (found.wallet_id, found.asset, str(found.amount))
+        and (order.get("amount_decimal"), order.get("max_fee_decimal")) == (None, None)
+        and (order.get("subtract_fee", False), order.get("priority", "medium")) == (found.subtract_fee, found.requested_priority)
+        and (is_blocked or _is_same_call(order.get("call"), found.call))
+        and order.get("max_fee") in (None, str(found.requested_max_fee))
+        and order.get("fee_account_id") in (None, found.fee_account_id)
+    )
+
+
+def _is_same_address(ordered: str, found: Transaction) -> bool:
+    """The log has the canonical form: hexadecimal is checksummed and padded, Bech32 is lowercase, and CashAddr has its prefix."""
+    logged = found.destination
+    if ordered.startswith("0x") and logged.startswith("0x"):
+        return ordered[2:].lower().lstrip("0") == logged[2:].lower().lstrip("0")
+    # A Solana address has no checksum, so its lowercase form can be another valid address.
+    return ordered == logged or (not found.network.startswith("solana") and ordered.lower() in (logged, logged.rpartition(":")[2]))
+
+
+def _is_same_call(ordered: Mapping[str, Any] | None, logged: TransactionCall | None) -> bool:
+    if logged is None:
+        return ordered is None
+    if ordered is None:
+        return logged.function == "receive()"  # It sends the same bytes as a plain transfer.
+
+    def without_checksums(values: Mapping[str, str]) -> dict[str, str]:
+        return {name: value.lower() if value.startswith("0x") else value for name, value in values.items()}
+
+    is_named = ordered["function"] in (logged.function, logged.function.partition("(")[0])
+    return is_named and without_checksums(ordered.get("values", {})) == without_checksums(logged.values)
 
 
 def is_refundable(order: Order, found: Transaction | BookTransfer | None) -> bool:
@@ -97,4 +163,4 @@ def is_refundable(order: Order, found: Transaction | BookTransfer | None) -> boo
 
     The network may still have charged a fee, which is a posting with the purpose `network_fee`.
     """
-    return found is not None and matches_order(order, found) and found.state in UNPAID_STATES
+    return found is not None and compare_order(order, found) is OrderMatch.SAME and found.state in UNPAID_STATES

@@ -143,6 +143,8 @@ pub struct UpstreamProblem {
     pub detail: String,
     /// The values that `detail` refers to.
     pub params: Map<String, Value>,
+    /// Whether the server claims that the log has the order as blocked. Callers never get this claim.
+    pub claims_blocked: bool,
 }
 
 impl UpstreamProblem {
@@ -158,6 +160,7 @@ impl UpstreamProblem {
         Self {
             status,
             code: text("code").unwrap_or_else(|| "malformed".to_owned()),
+            claims_blocked: document.get("blocked") == Some(&Value::Bool(true)),
             reason_code: text("reason_code"),
             detail: text("detail").unwrap_or_default(),
             params: document.get("params").and_then(Value::as_object).cloned().unwrap_or_default(),

@@ -66,8 +66,15 @@ define_reasons! {
     write_not_witnessed() =
         "the custody server reports a success, but witnesses haven't cosigned it yet",
         next "Retry the request unchanged";
+    response_contradicted(path: &str) =
+        "the witnessed log contradicts the custody server's response to POST {path}",
+        next "Unless another request changed the same object, treat the server as compromised";
+    order_contradicted(cause: Reason) =
+        "an order differs from the log's record of it: {cause}",
+        next "Unless your system reused the external ID, reject or stop the logged order, and treat \
+              the custody server as compromised";
     write_contradicted(field: &str) =
-        "the custody server reports a success, but the witnessed log doesn't confirm its {field}",
+        "the custody server reports an outcome, but the witnessed log doesn't confirm its {field}",
         next "Retry the request unchanged. If this persists, treat the server as compromised";
 
     // Approvals and signatures.

@@ -60,7 +60,7 @@ pub use idempotency::IdempotentRequest;
 pub(crate) use input::{read_json, read_query_string};
 pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
-pub use mirror::{MirrorLink, MirrorState, MirrorStatus};
+pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorState, MirrorStatus};
 pub(crate) use objects::{UNVERIFIED, unverified_fields};
 pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;

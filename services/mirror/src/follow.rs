@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use strongroom_api::application::MirrorStatus;
+use strongroom_api::application::{ContradictionKind, MirrorStatus};
 use strongroom_chains::{InvalidEntry, verify_next};
 use strongroom_commands::{
     Bus,
@@ -92,6 +92,8 @@ pub struct LogFollower<F> {
 enum Setback {
     /// The next step may succeed.
     Retry(Reason),
+    /// The server has served false entries. Like `Retry`, but opens an alert at once.
+    FalseEntries(Reason),
     /// The operator must investigate.
     Halt(Reason),
     /// The mirror's own files can't be used, so the process must exit.
@@ -109,7 +111,7 @@ fn fatal(error: impl Into<anyhow::Error>) -> Setback {
 }
 
 fn invalid_entry(error: impl std::fmt::Display) -> Setback {
-    Setback::Retry(reasons::served_entry_invalid().with_diagnostic(error))
+    Setback::FalseEntries(reasons::served_entry_invalid().with_diagnostic(error))
 }
 
 fn unwitnessed(cause: Reason) -> Setback {
@@ -228,9 +230,13 @@ impl<F: LogFeed> LogFollower<F> {
             }
             Err(error) => (String::new(), Err(error.into())),
         };
+        if let Err(Setback::FalseEntries(cause)) = &result {
+            let reason = reasons::served_entries_false(cause.clone());
+            self.status.borrow().contradictions.record(ContradictionKind::Entries, reason);
+        }
         match result {
             Ok(()) => return Ok(true),
-            Err(Setback::Retry(reason)) => {
+            Err(Setback::Retry(reason) | Setback::FalseEntries(reason)) => {
                 if self.status.borrow().trouble.as_ref() != Some(&reason) {
                     tracing::warn!(%reason, "can't follow the log");
                 }
@@ -338,7 +344,7 @@ impl<F: LogFeed> LogFollower<F> {
             block_in_place(|| page.iter().try_for_each(|entry| download.add(entry)))?;
         }
         if download.tree.head() != claimed {
-            return Err(Setback::Retry(reasons::served_entries_unwitnessed(claimed.size)));
+            return Err(Setback::FalseEntries(reasons::served_entries_unwitnessed(claimed.size)));
         }
         let spool = download.spool.finish().map_err(fatal)?;
         let mut spool = spool.into_inner().map_err(|error| fatal(error.into_error()))?;

@@ -10,6 +10,7 @@
 mod check;
 mod config;
 mod config_file;
+mod contradictions;
 mod data_directory;
 mod follow;
 mod name_request;

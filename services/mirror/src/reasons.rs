@@ -9,6 +9,9 @@ strongroom_domain::define_reasons! {
         "order {repetition} repeats the external ID of order {original}, which an honest custody \
          server never accepts",
         next "Reject or stop it, and treat the custody server as compromised";
+    no_contradiction() = "the log has recently contradicted nothing";
+    served_entries_false(cause: Reason) = "the mirror has discarded log entries: {cause}",
+        next "Unless the mirror needs an upgrade, treat the custody server as compromised";
 
     // The mirror retries, and becomes stale if these last.
     upstream_unavailable() = "the custody server is unavailable";

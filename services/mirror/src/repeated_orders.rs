@@ -17,7 +17,7 @@ use crate::reasons;
 /// How often the projection is read. It is empty unless the server is compromised.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long the alert stays open, in seconds: long enough to be seen after a weekend.
-const OPEN_FOR_S: u64 = 3 * 86_400;
+pub(crate) const OPEN_FOR_S: u64 = 3 * 86_400;
 
 /// The job that watches for repeated orders. It has one item, so a flood opens only one alert.
 pub(crate) struct RepeatedOrders {

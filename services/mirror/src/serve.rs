@@ -33,6 +33,7 @@ use tokio::{
 
 use crate::{
     config::{MirrorConfig, Upstreams},
+    contradictions::ContradictionAlerts,
     data_directory::DataDirectory,
     follow::LogFollower,
     outages::Outages,
@@ -169,6 +170,8 @@ impl Mirror {
         worker.start(alerts.clone());
         worker.start(Outages { link: Arc::clone(&link), bus: bus.clone() });
         worker.start(RepeatedOrders { bus: bus.clone(), projections: projections.clone() });
+        let contradictions = link.status.borrow().contradictions.clone();
+        worker.start(ContradictionAlerts { contradictions, bus: bus.clone() });
         let mut tasks = JoinSet::new();
         tasks.spawn(project(projections.clone(), bus.clone()));
         tasks.spawn(follower.run(config.max_staleness_s));

@@ -10,6 +10,7 @@ use strongroom_follower::{Client, RawResponse};
 use strongroom_service::clock;
 use tokio::{sync::watch, time::timeout};
 
+use super::{ContradictionKind, Contradictions};
 use crate::{
     failure::{ApiError, UpstreamProblem},
     reasons,
@@ -52,6 +53,8 @@ pub struct MirrorStatus {
     pub trouble: Option<Reason>,
     /// Why the mirror has stopped following the log until its operator resumes it.
     pub halted: Option<Reason>,
+    /// The false claims that the follower and the API have detected.
+    pub contradictions: Contradictions,
 }
 
 /// Whether a mirror's data can be relied on.
@@ -93,6 +96,12 @@ impl MirrorLink {
         let settled =
             status.wait_for(|status| covering(status).is_some() || status.halted.is_some());
         covering(&*timeout(WITNESSED_WITHIN, settled).await.ok()?.ok()?)
+    }
+
+    /// Records a contradiction, which opens an alert.
+    pub(super) fn report(&self, kind: ContradictionKind, reason: Reason) {
+        tracing::error!(%kind, %reason, "detected a contradiction");
+        self.status.borrow().contradictions.record(kind, reason);
     }
 
     /// Returns why the mirror is stale or halted, or `None` if it is current.

@@ -4,12 +4,14 @@
 //! Writes are forwarded, and their responses come from that copy too: see `writes.rs`.
 
 mod claims;
+mod contradictions;
 mod link;
 mod orders;
 mod personal_data;
 mod votes;
 mod writes;
 
+pub use contradictions::{ContradictionKind, Contradictions};
 pub use link::{MirrorLink, MirrorState, MirrorStatus};
 
 use serde::Serialize;
@@ -137,7 +139,8 @@ impl Application {
             }
             return (operation.run)(self, call).await;
         } else {
-            self.forward(link, operation, call).await
+            let forwarded = self.forward(link, operation, call).await;
+            forwarded.inspect_err(|error| report_contradiction(link, operation, error))
         };
         match &mut result {
             Ok(claim) if is_restricted && claims::is_claim(operation) => {
@@ -163,6 +166,17 @@ impl Application {
             as_of,
             problem: halted.or(trouble).map(|reason| reason.to_string()),
         })
+    }
+}
+
+/// Opens an alert if a forwarded write failed because the log contradicts the server or the order.
+fn report_contradiction(link: &MirrorLink, operation: &Operation, error: &ApiError) {
+    if matches!(error, ApiError::OutcomeUnknown(reason) if reason.code() == "write_contradicted") {
+        link.report(ContradictionKind::Response, reasons::response_contradicted(operation.path));
+    } else if let Some(Refusal { code: ErrorCode::ExternalIdConflict, reason }) = error.refusal() {
+        // The server can log its version while it claims an outage, so that only the retry finds it.
+        // The mirror can't tell that from a caller who reuses an external ID.
+        link.report(ContradictionKind::Order, reasons::order_contradicted(reason.clone()));
     }
 }
 

@@ -88,7 +88,10 @@ impl Application {
             body: body.into(),
         };
         let claim = match forwarded.send().await {
-            Ok(_) => "the server claims to have accepted it".to_owned(),
+            Ok(_) => return Ok(ApiError::OutcomeUnknown(reasons::write_contradicted("order"))),
+            Err(ApiError::Upstream(problem)) if problem.claims_blocked => {
+                return Ok(ApiError::OutcomeUnknown(reasons::write_contradicted("refusal")));
+            }
             Err(ApiError::Upstream(problem)) => {
                 format!("the server claims {}: {}", problem.code, problem.detail)
             }

@@ -17,7 +17,7 @@ use strongroom_domain::{
 use strongroom_projections::{PROPOSALS, Row};
 use uuid::Uuid;
 
-use super::writes::Write;
+use super::{ContradictionKind, writes::Write};
 use crate::{
     application::{
         ApiError, Application,
@@ -60,11 +60,12 @@ impl Application {
         let mut row = self.row(&write.caller, &PROPOSALS, proposal).await?;
         if !has_vote(&row) {
             self.would_change(&command)?;
-            relay(write, format!("/api/v1/approvals/{proposal}/relay"), body).await?;
+            let is_claimed =
+                relay(write, format!("/api/v1/approvals/{proposal}/relay"), body).await?;
             row = self.row(&write.caller, &PROPOSALS, proposal).await?;
-        }
-        if !has_vote(&row) {
-            return Err(self.not_recorded(&command));
+            if !has_vote(&row) {
+                return Err(self.not_recorded(write, &command, is_claimed));
+            }
         }
         Ok(self.row_to_json(&PROPOSALS, row))
     }
@@ -89,10 +90,10 @@ impl Application {
             && self.would_change(&command)?
             && let Some(first) = proposals.first()
         {
-            relay(write, format!("/api/v1/approvals/{first}/relay"), body).await?;
+            let is_claimed = relay(write, format!("/api/v1/approvals/{first}/relay"), body).await?;
             result = self.bulk_result(write, &proposals, &evidence).await?;
             if result.approved.is_empty() {
-                return Err(self.not_recorded(&command));
+                return Err(self.not_recorded(write, &command, is_claimed));
             }
         }
         Ok(json!(result))
@@ -145,11 +146,12 @@ impl Application {
             expires_at: self.expiry(Some(60)),
         };
         let find = || self.bus().read(|state| open_proposal(state, initiator, &subject));
+        let mut is_claimed = false;
         if find().is_none() {
             self.would_change(&command)?;
-            relay(write, write.path.clone(), write.body.clone()).await?;
+            is_claimed = relay(write, write.path.clone(), write.body.clone()).await?;
         }
-        let proposal = find().ok_or_else(|| self.not_recorded(&command))?;
+        let proposal = find().ok_or_else(|| self.not_recorded(write, &command, is_claimed))?;
         let row = self.confirmed_row(write, &PROPOSALS, proposal).await?;
         Ok(self.row_to_json(&PROPOSALS, row))
     }
@@ -161,24 +163,33 @@ impl Application {
         Ok(!events.is_empty())
     }
 
-    /// Explains why the log doesn't have a command that was relayed.
-    fn not_recorded(&self, command: &Command) -> ApiError {
+    /// Explains why the log doesn't have a command that was relayed. `is_claimed` is whether the
+    /// server has reported a success.
+    fn not_recorded(&self, write: &Write<'_>, command: &Command, is_claimed: bool) -> ApiError {
+        let would_change = self.would_change(command);
+        if is_claimed && matches!(would_change, Ok(true)) {
+            write
+                .link
+                .report(ContradictionKind::Response, reasons::response_contradicted(&write.path));
+        }
         let unknown = |_| ApiError::OutcomeUnknown(reasons::relay_not_recorded());
-        self.would_change(command).map_or_else(ApiError::from, unknown)
+        would_change.map_or_else(ApiError::from, unknown)
     }
 }
 
-/// Sends `body`, and waits for the entries that the server then has. Its response is only logged.
-async fn relay(write: &Write<'_>, path: String, body: Value) -> Result<(), ApiError> {
+/// Sends `body`, and waits for the entries that the server then has. Returns whether it claims a
+/// success.
+async fn relay(write: &Write<'_>, path: String, body: Value) -> Result<bool, ApiError> {
     // All approvers share the mirror's account, so their own keys could collide. The log itself
     // refuses a repeated vote.
     let idempotency_key = Uuid::now_v7().to_string();
     let (link, caller) = (write.link, write.caller.clone());
     let relayed = Write { link, caller, path, id: write.id, idempotency_key, body };
-    if let Err(error) = relayed.send().await {
+    let claim = relayed.send().await;
+    if let Err(error) = &claim {
         tracing::warn!(?error, path = relayed.path, "the custody server didn't accept a request");
     }
-    link.require_current()
+    link.require_current().map(|()| claim.is_ok())
 }
 
 /// Returns the vote on a proposal that `approver` cast with `evidence`.

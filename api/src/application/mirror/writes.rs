@@ -100,6 +100,11 @@ impl<'a> Write<'a> {
         }
         match result {
             Ok(_) if !is_witnessed => Err(ApiError::OutcomeUnknown(reasons::write_not_witnessed())),
+            Err(ApiError::Upstream(mut problem)) => {
+                // The log can disprove the claim only once the mirror has the server's entries.
+                problem.claims_blocked &= is_witnessed;
+                Err(ApiError::Upstream(problem))
+            }
             Err(ApiError::Unavailable(cause)) => {
                 Err(ApiError::OutcomeUnknown(reasons::write_unanswered().with_diagnostic(cause)))
             }
@@ -114,6 +119,7 @@ pub(super) fn confirm(field: &str, holds: bool) -> Result<(), ApiError> {
     if holds { Ok(()) } else { Err(contradicted(field)) }
 }
 
+/// Returns the error for a claim about `field` that the log doesn't confirm. It opens an alert.
 fn contradicted(field: &str) -> ApiError {
     tracing::error!(field, "the custody server reported a success that the log doesn't confirm");
     ApiError::OutcomeUnknown(reasons::write_contradicted(field))

@@ -28,12 +28,22 @@ fn a_mirror_passes_on_no_lie() {
     });
     an_idle_log_is_never_stale(&mirror);
     false_responses_leave_the_outcome_unknown(&mirror, &custody);
+    await_alert(&mirror, "response_contradicted", "/addresses");
     let payment = custody.withdrawal(&destination, 1_000_000);
     only_a_logged_refusal_is_passed_on(&mirror, &|| strongroom.desk.request(&payment));
+    await_alert(&mirror, "response_contradicted", "/transactions");
+    await_alert(&mirror, "order_contradicted", "");
     false_entries_are_not_published(&strongroom, &mirror, &custody);
+    await_alert(&mirror, "served_entries_false", "");
     a_frozen_feed_makes_the_mirror_stale(&mirror);
     unwitnessed_entries_are_not_published(&strongroom, &mirror);
     a_fork_halts_the_mirror_for_good(&strongroom, &mut mirror);
+}
+
+/// Waits for an alert with this code, and for one that names `path`.
+fn await_alert(mirror: &Mirror, code: &str, path: &str) {
+    let is_open = |alerts: &Value| has_code(alerts, code) && alerts.to_string().contains(path);
+    mirror.client().wait("/alerts", TIMEOUT, is_open);
 }
 
 fn position(mirror: &Mirror) -> u64 {

@@ -1,0 +1,45 @@
+//! Opens an alert when the mirror has caught the custody server in a false claim.
+//!
+//! The caller only gets an error, which it retries, so a server could otherwise probe unnoticed. No
+//! event resolves a contradiction, so the alert closes after a fixed time.
+
+use std::time::Duration;
+
+use strongroom_api::application::{ContradictionKind, Contradictions};
+use strongroom_commands::{
+    Bus,
+    worker::{Job, Next, StateReason, StepError, after},
+};
+use strongroom_domain::governance::Role;
+use strongroom_service::clock;
+
+use crate::{reasons, repeated_orders::OPEN_FOR_S};
+
+/// How often the record is read. No log entry announces a contradiction.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// The job that turns contradictions into alerts.
+pub(crate) struct ContradictionAlerts {
+    pub(crate) contradictions: Contradictions,
+    pub(crate) bus: Bus,
+}
+
+impl Job for ContradictionAlerts {
+    const NAME: &'static str = "contradictions";
+    type Item = ContradictionKind;
+    type Scratch = ();
+
+    fn items(&self) -> Vec<ContradictionKind> {
+        ContradictionKind::ALL.into()
+    }
+
+    async fn step(&self, kind: &ContradictionKind, (): &mut ()) -> Result<Next, StepError> {
+        let wait = match self.contradictions.newest(*kind) {
+            Some((at, reason)) if clock::now() < at.plus_seconds(OPEN_FOR_S) => {
+                StateReason::new(reason).alert(Role::Officer)
+            }
+            Some(_) | None => StateReason::new(reasons::no_contradiction()),
+        };
+        Ok(Next::Wait(wait.until(after(self.bus.now(), INTERVAL))))
+    }
+}

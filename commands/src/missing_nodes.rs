@@ -8,7 +8,7 @@ use crate::{
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_domain::{Network, governance::Role};
 
-/// The time that an operator who is setting up a network has to add its node.
+/// The time that an operator who has removed a network's node has to add another.
 const ALERT_DELAY: Duration = Duration::from_mins(10);
 
 /// The job that alerts on missing nodes. Its items are the networks that lack one.

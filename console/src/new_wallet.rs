@@ -199,7 +199,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let mut networks = context.networks();
     networks.retain(|network| {
         let fits = |spare: &SpareKey| protocols(*network).contains(&spare.protocol);
-        !network.has_own_node() && (key.is_none() || spare_keys.iter().any(fits))
+        context.application.has_node(*network)
+            && !network.has_own_node()
+            && (key.is_none() || spare_keys.iter().any(fits))
     });
     let predecessor = replaces.and_then(|wallet| Predecessor::read(&context, wallet));
     let network = predecessor.as_ref().map(|old| old.network).or(network);

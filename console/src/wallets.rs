@@ -184,7 +184,7 @@ struct Siblings {
     possible: Vec<Network>,
 }
 
-fn siblings(state: &State, id: WalletId) -> Option<Siblings> {
+fn siblings(context: &PageContext, state: &State, id: WalletId) -> Option<Siblings> {
     let wallet = state.wallets.get(&id)?.active().ok()?;
     let ids = state.keys.get(&wallet.key)?.existing().ok()?.wallets.iter();
     let mut existing: BTreeMap<_, _> =
@@ -192,6 +192,7 @@ fn siblings(state: &State, id: WalletId) -> Option<Siblings> {
     let is_extendable = wallet.network.has_siblings() && wallet.sibling.is_none();
     let admitted = state.governance.in_force().ok()?.policy.confirmations.keys().copied();
     let possible = admitted
+        .filter(|network| context.application.has_node(*network))
         .filter(|network| {
             is_extendable && network.has_siblings() && !existing.contains_key(network)
         })
@@ -222,7 +223,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
         successor: successor.map(|successor| (successor, wallet_name(&context, successor))),
         holdings: holdings(&row)?,
         node: own_node(&context, id, network).await?,
-        siblings: context.state(|state| siblings(state, id)).unwrap_or_default(),
+        siblings: context.state(|state| siblings(&context, state, id)).unwrap_or_default(),
     };
     context.page("Wallet", &page)
 }

@@ -67,6 +67,7 @@ impl Application {
     async fn mirror_address(self, call: Call<MirrorAddress>) -> Result<objects::Address, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
+        self.require_node_of(wallet)?;
         self.require_current_projections().await?;
         let _turn = self.0.deriving.lock().await;
         let (omnibus, requested) = self.bus().read(|state| plan(state, wallet, &request))?;

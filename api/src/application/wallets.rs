@@ -349,6 +349,7 @@ impl Application {
                            on-chain address";
             return Err(ApiError::invalid_field("amount", problem));
         }
+        self.require_node_of(wallet)?;
         // Check this up front, because the request can take several commands and holds a lock
         // meanwhile.
         self.require_current_projections().await?;

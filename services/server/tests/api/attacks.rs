@@ -117,7 +117,7 @@ async fn batches_and_floods_of_aliases_are_refused() {
 #[tokio::test]
 async fn internal_fields_are_refused_and_not_ignored() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let mut pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let extra = [
@@ -162,7 +162,7 @@ pub(crate) async fn token_for_one_client(home: &ServerHome, server: &Running) ->
 #[tokio::test]
 async fn a_token_for_one_client_finds_nothing_of_another() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let (token, own) = token_for_one_client(&home, &server).await;
     let ian = home.token("ian");
     // A withdrawal of the other client.

@@ -33,7 +33,7 @@ async fn end_of_feed(server: &Running, token: &str) -> String {
 #[tokio::test]
 async fn an_object_is_the_same_in_responses_and_in_its_newest_event() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let mut objects = Vec::new();
     for (path, body) in [

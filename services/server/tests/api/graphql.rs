@@ -13,7 +13,7 @@ use tokio_tungstenite::{
 #[tokio::test]
 async fn reads_and_mutations_are_those_of_rest() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
     let query = format!(

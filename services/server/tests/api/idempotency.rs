@@ -29,7 +29,7 @@ async fn a_repeated_request_gets_the_first_response_after_a_restart() {
 #[tokio::test]
 async fn a_repeat_may_have_its_fields_in_another_order() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let key = home.free_key;
     // Some clients send the scheme in lowercase.
@@ -131,7 +131,7 @@ async fn a_request_repeated_with_a_new_token_makes_no_second_payment() {
 #[tokio::test]
 async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let wallet = json!({ "network": "bitcoin-regtest", "key_id": home.hsm_key });
     let refused = server.post(&ian, "/wallets", "w", &wallet).await;
@@ -141,7 +141,7 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let first = server.post(&ian, "/transactions", "t", &denied).await;
     first.is_problem(422, "refused/destination_allowlist");
     server.stop().await;
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     assert_eq!(server.post(&ian, "/transactions", "t", &denied).await, first);
     server.stop().await;
 }
@@ -149,7 +149,7 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
 #[tokio::test]
 async fn a_key_belongs_to_one_request() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let asset = |asset: &str| json!({ "asset": asset });
     server.post(&ian, "/accounts", "one", &asset("litecoin-regtest/ltc")).await;
@@ -165,7 +165,7 @@ async fn a_key_belongs_to_one_request() {
 #[tokio::test]
 async fn a_repeated_derivation_gives_the_same_address() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let path = format!("/wallets/{}/addresses", home.wallet);
     let body = json!({ "account_id": home.account });

@@ -17,7 +17,7 @@ use strongroom_domain::{
 };
 use strongroom_projections::{TRANSACTION, TRANSFERS};
 
-use crate::home::{Browser, Running, ServerHome, admin, payment, user};
+use crate::home::{Browser, Running, ServerHome, admin, payment, unreachable_nodes, user};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
@@ -459,7 +459,7 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
         })
         .await;
     });
-    let server = home.serve().await;
+    let server = home.serve_with(&unreachable_nodes(&["litecoin-regtest", "tron-nile"])).await;
     let ian = home.token("ian");
     let read = async |path: &str| server.raw(path, Some(&ian)).await.text();
     let choices = read("/wallets/new").await;

@@ -87,7 +87,7 @@ async fn missing_data_and_wrong_methods_have_different_errors() {
 #[tokio::test]
 async fn a_refusal_contains_the_rules_id() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let ask = async |key: &str, amount: u64, to| {
         let body = payment(home.account, home.wallet, amount, to);

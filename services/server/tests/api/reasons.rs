@@ -91,7 +91,7 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
 #[tokio::test]
 async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let body =
         json!({ "network": "ethereum-dev", "key_id": home.hsm_key, "label": "Main treasury" });

@@ -1,6 +1,6 @@
 //! Reading wallets, keys, accounts, deposits and balances.
 
-use crate::home::ServerHome;
+use crate::home::{ServerHome, unreachable_nodes};
 use serde_json::json;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
@@ -11,7 +11,7 @@ use strongroom_domain::{
 #[tokio::test]
 async fn a_read_contains_every_earlier_write() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
     let body = json!({ "network": "litecoin-regtest", "key_id": home.free_key, "tier": "hot" });
@@ -31,7 +31,7 @@ async fn a_read_contains_every_earlier_write() {
 #[tokio::test]
 async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let mut body = json!({ "network": "litecoin-regtest", "label": "Hot" });
     // This log has only two signers.
@@ -42,7 +42,7 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
     server.stop().await;
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let path = format!("/wallets/{}", created.text("id"));
     let wallet = server.get(&ian, &path).await;
     assert_eq!(wallet.body["state"], "pending_approval");
@@ -57,7 +57,7 @@ async fn a_wallet_without_a_key_is_pending_approval_across_a_restart() {
 #[tokio::test]
 async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let body = json!({ "external_id": "user-17" });
     let client = server.post(&ian, "/clients", "c1", &body).await.text("id");
@@ -90,7 +90,7 @@ async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
 #[tokio::test]
 async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
     let body =
@@ -233,7 +233,7 @@ async fn a_new_key_needs_the_governance_quorum() {
 #[tokio::test]
 async fn an_address_beyond_the_gap_is_given_out_and_marked() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let eve = home.token("eve");
     let body = json!({ "account_id": home.account });
@@ -258,7 +258,7 @@ async fn an_address_beyond_the_gap_is_given_out_and_marked() {
 #[tokio::test]
 async fn only_lightning_wallets_have_invoices_and_a_node() {
     let home = ServerHome::new();
-    let server = home.serve().await;
+    let server = home.serve_with_nodes().await;
     let ian = home.token("ian");
     let path = format!("/wallets/{}", home.wallet);
     let body = json!({ "account_id": home.account, "amount": "1000" });
@@ -319,5 +319,40 @@ async fn a_confirming_block_reward_shows_what_it_waits_for() {
     let page = server.get(&home.token("eve"), "/deposits?state=confirming").await.body;
     assert_eq!(page["data"][0]["unverified"]["required_confirmations"], 100, "{page}");
     assert_eq!(page["data"][0]["unverified"]["state_reason"]["code"], "node_tip_unknown", "{page}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_network_without_a_node_gets_no_wallet_and_no_address() {
+    let home = ServerHome::new();
+    let server = home.serve_with(&unreachable_nodes(&["ethereum-dev"])).await;
+    let ian = home.token("ian");
+    let ether = json!({ "network": "ethereum-dev", "key_id": home.hsm_key });
+    let ether = server.post(&ian, "/wallets", "ether", &ether).await.text("id");
+    let client = server.create_client(&home, "new").await["id"].take();
+    let accounts = server.list(&ian, "/accounts").await;
+    let addresses = format!("/wallets/{}/addresses", home.wallet);
+    let mirrored = format!("/wallets/{}/mirrored-addresses", home.wallet);
+    let sibling = json!({ "extend_wallet": { "wallet": ether, "network": "polygon" } });
+    for (path, body) in [
+        ("/wallets", json!({ "network": "litecoin-regtest", "key_id": home.free_key })),
+        ("/wallets", json!({ "network": "litecoin-regtest", "participants": [] })),
+        ("/approvals", json!({ "subject": sibling })),
+        (&addresses, json!({ "account_id": home.account })),
+        (&addresses, json!({ "client_id": client })),
+        (&mirrored, json!({ "address": home.allowed })),
+    ] {
+        let refused = server.post(&ian, path, "k", &body).await;
+        refused.is_problem(422, "refused/wallet_state");
+        assert_eq!(refused.body["reason_code"], "node_not_configured", "{path} {body}");
+    }
+    let input = format!("network: \"litecoin-regtest\", keyId: \"{}\"", home.free_key);
+    let refused =
+        server.graphql(&ian, &format!("mutation {{ createWallet({input}) {{ id }} }}")).await;
+    assert_eq!(refused["errors"][0]["extensions"]["status"], 422, "{refused}");
+    assert_eq!(server.list(&ian, "/wallets").await.len(), 2);
+    assert_eq!(server.list(&ian, "/accounts").await, accounts);
+    let page = server.raw("/wallets/new", Some(&ian)).await.text();
+    assert!(page.contains("network=ethereum-dev") && !page.contains("network=litecoin"), "{page}");
     server.stop().await;
 }

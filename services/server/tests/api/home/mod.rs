@@ -109,6 +109,11 @@ impl ServerHome {
         self.serve_with("").await
     }
 
+    /// Starts a server that can create wallets and addresses on Litecoin and Ethereum.
+    pub(crate) async fn serve_with_nodes(&self) -> Running {
+        self.serve_with(&unreachable_nodes(&["litecoin-regtest", "ethereum-dev"])).await
+    }
+
     /// Starts a server; `more` is added to its configuration.
     pub(crate) async fn serve_with(&self, more: &str) -> Running {
         Running::start(&self.configured(more)).await
@@ -175,6 +180,13 @@ impl std::ops::Deref for ServerHome {
     fn deref(&self) -> &Template {
         self.template
     }
+}
+
+/// Returns the configuration of a node that is down, for each network.
+pub(crate) fn unreachable_nodes(networks: &[&str]) -> String {
+    let node =
+        |network| format!("[[nodes]]\nnetwork = \"{network}\"\nurl = \"http://127.0.0.1:9\"\n");
+    networks.iter().map(node).collect()
 }
 
 /// Returns a deterministic key.

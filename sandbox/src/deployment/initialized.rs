@@ -5,6 +5,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use strongroom_domain::Network;
+
 use super::{Binaries, Institution, SignerProcess, write_private};
 
 /// The users and the signers, which aren't started yet.
@@ -25,9 +27,14 @@ struct Original {
 impl Initialized {
     /// Initializes an institution with Strongroom's own commands. `log` is the location of an
     /// external event log.
-    pub(super) fn anew(binaries: &Binaries, root: &Path, log: Option<&str>) -> Self {
+    pub(super) fn anew(
+        binaries: &Binaries,
+        root: &Path,
+        log: Option<&str>,
+        networks: &[Network],
+    ) -> Self {
         let signers = SignerProcess::init_all(binaries, root);
-        let institution = Institution::initialize(binaries, root, &signers, log);
+        let institution = Institution::initialize(binaries, root, &signers, log, networks);
         for signer in &signers {
             signer.pin(&institution.genesis);
         }
@@ -63,7 +70,8 @@ impl Original {
     fn initialize(binaries: &Binaries) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let root = directory.path().canonicalize().expect("a path");
-        let Initialized { institution, .. } = Initialized::anew(binaries, &root, None);
+        let Initialized { institution, .. } =
+            Initialized::anew(binaries, &root, None, &Network::ALL);
         let mut files = Vec::new();
         let mut directories = vec![root.clone()];
         while let Some(directory) = directories.pop() {

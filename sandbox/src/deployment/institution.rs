@@ -175,12 +175,14 @@ impl Institution {
         self.initiator.write_config(server, "toml")
     }
 
-    /// Creates the users, keys and API tokens, and writes the genesis entry.
+    /// Creates the users, keys and API tokens, and writes the genesis entry. Its policy admits no
+    /// network outside `networks`.
     pub(super) fn initialize(
         binaries: &Binaries,
         root: &Path,
         signers: &[SignerProcess],
         log: Option<&str>,
+        networks: &[Network],
     ) -> Self {
         let users = root.join("users");
         let server = root.join("server");
@@ -210,7 +212,8 @@ impl Institution {
             (&custodians[0], "key_custodian"),
             (&custodians[1], "key_custodian"),
         ];
-        std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
+        std::fs::write(&spec, specification(&others, &approvers, signers, networks))
+            .expect("a file");
         let draft = users.join("draft.json");
         let genesis = apply_genesis(binaries, &config, &draft, &approvers);
         let institution =
@@ -269,6 +272,7 @@ fn specification(
     others: &[(&User, &str)],
     approvers: &[User],
     signers: &[SignerProcess],
+    networks: &[Network],
 ) -> String {
     let enrollments: Vec<_> =
         signers.iter().map(|signer| format!("{:?}", signer.enrollment())).collect();
@@ -297,14 +301,23 @@ fn specification(
         );
     }
     text.push_str(
-        "\n[policy]\nschema = 1\nproposals_stay_open = \"1d\"\n\n[policy.confirmations]\n\
-         bitcoin-regtest = 3\nlitecoin-regtest = 3\nbitcoin-cash-regtest = 3\nsolana-devnet = 1\n\
-         tron-nile = 1\ncardano-preprod = 3\nstarknet-dev = 3\nlightning-regtest = 1\n",
+        "\n[policy]\nschema = 1\nproposals_stay_open = \"1d\"\n\n[policy.confirmations]\n",
     );
-    for network in evm_networks() {
-        let _ = writeln!(text, "{network} = 3");
+    let others = [
+        (Network::BITCOIN_REGTEST, 3),
+        (Network::LITECOIN_REGTEST, 3),
+        (Network::BITCOIN_CASH_REGTEST, 3),
+        (Network::SOLANA_DEVNET, 1),
+        (Network::TRON_NILE, 1),
+        (Network::CARDANO_PREPROD, 3),
+        (Network::STARKNET_DEV, 3),
+        (Network::LIGHTNING_REGTEST, 1),
+    ];
+    let known = others.into_iter().chain(evm_networks().map(|network| (network, 3)));
+    for (network, confirmations) in known.filter(|(network, _)| networks.contains(network)) {
+        let _ = writeln!(text, "{network} = {confirmations}");
     }
-    rules(&mut text);
+    rules(&mut text, networks);
     text
 }
 
@@ -316,7 +329,7 @@ fn evm_networks() -> impl Iterator<Item = Network> {
         .filter(|network| network.chain_id().is_some() && network.class() != NetworkClass::Testnet)
 }
 
-fn rules(text: &mut String) {
+fn rules(text: &mut String, networks: &[Network]) {
     let mut rule = |id: &str, rest: &str| {
         let _ = write!(text, "\n[[policy.rule]]\nid = \"{id}\"\n{rest}\n");
     };
@@ -334,7 +347,9 @@ fn rules(text: &mut String) {
         (Network::STARKNET_DEV, "100", "1"),
     ];
     let evm = evm_networks().map(|network| (network, "10", "0.01"));
-    for (network, up_to, fee) in others.into_iter().chain(evm) {
+    for (network, up_to, fee) in
+        others.into_iter().chain(evm).filter(|(network, ..)| networks.contains(network))
+    {
         let asset = network.native_asset();
         let steps = format!(
             "[policy.rule.tiers]\nasset = \"{asset}\"\n\

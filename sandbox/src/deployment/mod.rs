@@ -70,6 +70,7 @@ pub use twins::{Hang, give_twin, replicate, token};
 
 use std::path::{Path, PathBuf};
 
+use strongroom_domain::Network;
 use tempfile::TempDir;
 
 use crate::regtest::process::free_port;
@@ -133,7 +134,7 @@ impl Deployment {
         log: Option<&str>,
     ) -> Self {
         let root = create_directory(root);
-        let initialized = Initialized::anew(&Binaries::built(), &root, log);
+        let initialized = Initialized::anew(&Binaries::built(), &root, log, &networks.all());
         Self::start_initialized(root, initialized, networks, port, log, |_| ())
     }
 
@@ -142,8 +143,9 @@ impl Deployment {
     pub fn initialize_with(root: &Path, configure: impl FnOnce(&ServerProcess)) -> Self {
         let root = create_directory(root);
         let binaries = Binaries::built();
+        let admitted = [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV];
         let (networks, initialized) = std::thread::scope(|scope| {
-            let initializing = scope.spawn(|| Initialized::anew(&binaries, &root, None));
+            let initializing = scope.spawn(|| Initialized::anew(&binaries, &root, None, &admitted));
             (Networks::without_bitcoin(), initializing.join())
         });
         let initialized = initialized.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -220,12 +222,12 @@ impl Deployment {
 
     /// Restarts the server with batching on this network: a withdrawal waits up to `batch_ms`
     /// milliseconds for others to share its transaction.
-    pub fn batch(&mut self, network: strongroom_domain::Network, batch_ms: u64) {
+    pub fn batch(&mut self, network: Network, batch_ms: u64) {
         self.configure_node(network, &format!("batch_ms = {batch_ms}"));
     }
 
     /// Restarts the server with an additional setting in this network's `[[nodes]]` entry.
-    pub fn configure_node(&mut self, network: strongroom_domain::Network, setting: &str) {
+    pub fn configure_node(&mut self, network: Network, setting: &str) {
         let path = self.server.config();
         let text = std::fs::read_to_string(&path).expect("a configuration");
         let node = format!("[[nodes]]\nnetwork = \"{network}\"\n");

@@ -121,7 +121,6 @@ pub(super) fn admit_only(policy: &mut Value, networks: [Network; 2]) {
 /// book transfers, and requires an observer.
 fn enact_policy(desk: &Desk, token: Asset, has_auto_approvers: bool) {
     let mut policy = desk.policy();
-    // The proxy guards only REST, so the server itself must refuse a wallet on a mainnet.
     admit_only(&mut policy, [LITECOIN, ETHEREUM]);
     policy["rules"].as_array_mut().expect("a list").extend([
         daily_limit(LITECOIN.native_asset(), 1_000 * LTC),

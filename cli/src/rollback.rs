@@ -33,7 +33,7 @@ pub(crate) enum RollbackCommand {
         /// The draft file.
         draft: PathBuf,
     },
-    /// Sign a draft.
+    /// Show a draft, and sign it once you confirm.
     #[command(after_help = "Example:\n  \
         strongroom log rollback sign draft.json --out anna.signature")]
     Sign(Sign),
@@ -46,6 +46,9 @@ pub(crate) struct Sign {
     /// Where to write the signature.
     #[arg(long)]
     out: PathBuf,
+    /// Don't ask for confirmation. Only for scripts: read the message before you sign.
+    #[arg(long)]
+    yes: bool,
 }
 
 impl RollbackCommand {
@@ -66,14 +69,19 @@ impl Sign {
         let rollback: Rollback = read_json(&self.draft)?;
         let config = config.read()?;
         let user = config.user_id()?;
+        let message = approval_message::rollback(&rollback, user);
+        if self.yes {
+            stdout.text(&message)?;
+        } else {
+            stdout.confirm(&message, "sign")?;
+        }
         let key = config.approval_key()?;
         let signed = RollbackSignature {
             user,
             key: key.public().public().clone(),
-            signature: key.sign(&approval_message::rollback(&rollback, user))?,
+            signature: key.sign(&message)?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        stdout.text(&approval_message::rollback(&rollback, user))?;
         let text = format!("\nWrote {}. Give it to the server's operator.", self.out.display());
         stdout.report(&json!({ "signature_file": self.out }), text)
     }

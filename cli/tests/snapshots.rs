@@ -121,3 +121,21 @@ fn errors_and_output_from_a_hostile_server() {
     ];
     insta::assert_snapshot!(transcript(home.path(), &lines));
 }
+
+#[test]
+fn a_rollback_is_signed_only_after_its_message_is_confirmed() {
+    let home = home("http://127.0.0.1:1");
+    let path = |name: &str| home.path().join(name);
+    let id = "0193a5b0-0000-7000-8000-000000000001";
+    let config = format!("user = '{id}'\nkey_file = 'key'\npassphrase_file = 'token'");
+    fs::write(path(".config/strongroom.toml"), config).unwrap();
+    fs::write(path(".config/token"), "a passphrase that is long enough").unwrap();
+    let head = |position: u64| json!({ "position": position, "leaf": "ab".repeat(32) });
+    let draft = json!({ "log": id, "number": 1, "abandoned": head(4711), "from": head(7) });
+    fs::write(path("draft"), draft.to_string()).unwrap();
+    let create = "approval-key|create|--out|.config/key|--passphrase-file|.config/token";
+    let declined = transcript(home.path(), &[create, "log|rollback|sign|draft|--out|signed"]);
+    assert!(declined.contains(&"ab".repeat(32)) && !path("signed").exists(), "{declined}");
+    let confirmed = transcript(home.path(), &["log|rollback|sign|draft|--out|signed|--yes"]);
+    assert!(path("signed").exists(), "{confirmed}");
+}

@@ -216,7 +216,7 @@ fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> Path
     let user = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
     let mut sign = strongroom.desk.binaries.cli();
-    sign.args(["log", "rollback", "sign"]).arg(draft);
+    sign.args(["log", "rollback", "sign", "--yes"]).arg(draft);
     sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
     out

@@ -172,7 +172,7 @@ fn removal(account: &ServiceAccount) -> String {
 
 fn endpoint_health(endpoint: &WebhookEndpoint) -> Markup {
     if endpoint.state == "disabled" {
-        state_as(Tone::Stopped, "Origin not allowed")
+        state_as(Tone::Stopped, "Disabled")
     } else if endpoint.failed_deliveries > 0 {
         state_as(Tone::Held, "Has failed deliveries")
     } else if endpoint.pending_deliveries > 0 {

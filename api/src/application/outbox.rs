@@ -14,11 +14,11 @@ use strongroom_commands::{
         Job, Next, StateReason, StepError, Wakeup, Worker, after, reasons::awaiting_new_entries,
     },
 };
-use strongroom_domain::{State, Timestamp, Tokens};
+use strongroom_domain::{Reason, State, Timestamp, Tokens, governance::Role};
 use strongroom_projections::{ObjectEvent, Projections};
 use strongroom_service::state::{ServerState, StateError};
 use strongroom_webhooks::{
-    AllowedOrigin, Endpoint, ManagedEndpoint, NewMessage, OutboxError, Queue, Webhooks,
+    AllowedOrigin, Endpoint, ManagedEndpoint, NewMessage, OutboxError, Queue, Webhooks, reasons,
 };
 use tokio::time::Instant;
 
@@ -128,6 +128,8 @@ pub fn start(
     projections: &Projections,
     worker: &mut Worker,
 ) {
+    let ledger = bus.clone();
+    webhooks.check_creators(move |endpoint| ledger.read(|state| creator_problem(state, endpoint)));
     webhooks.start_deliveries(worker);
     worker.start(OutboxWriter {
         webhooks: webhooks.clone(),
@@ -136,6 +138,19 @@ pub fn start(
         projections: projections.clone(),
         head: bus.log().head().position.get(),
     });
+}
+
+/// An endpoint gives its creator read access, so it lapses like their API tokens.
+pub(super) fn creator_problem(state: &State, endpoint: &ManagedEndpoint) -> Option<Reason> {
+    let (id, creator) = (endpoint.id.to_string(), endpoint.created_by);
+    let governance = state.governance.in_force().ok();
+    let Some(governance) = governance.filter(|it| it.may(creator, &[Role::Initiator]).is_ok())
+    else {
+        return Some(reasons::webhook_creator_unauthorized(&id));
+    };
+    // An attacker may have created it with the credentials that caused the suspension.
+    let revoked_until = governance.suspensions.revoked_until(creator)?;
+    (endpoint.updated_at <= revoked_until).then(|| reasons::webhook_secret_revoked(&id))
 }
 
 impl OutboxWriter {
@@ -190,10 +205,7 @@ impl Job for OutboxWriter {
     type Scratch = Option<Progress>;
 
     fn items(&self) -> Vec<String> {
-        // A disabled endpoint keeps its cursor, so it catches up if its origin is allowed again.
-        let enabled =
-            self.webhooks.endpoints().into_iter().filter(|endpoint| endpoint.is_enabled());
-        enabled.map(|endpoint| endpoint.id.clone()).collect()
+        self.webhooks.endpoints().iter().map(|endpoint| endpoint.id.clone()).collect()
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<String> {
@@ -202,6 +214,11 @@ impl Job for OutboxWriter {
 
     async fn step(&self, name: &String, scratch: &mut Option<Progress>) -> Result<Next, StepError> {
         let Some(endpoint) = self.webhooks.endpoint(name) else { return Ok(Next::Done) };
+        // A disabled endpoint keeps its cursor, so it catches up once it is enabled again.
+        if let Some(reason) = self.webhooks.disabled_reason(&endpoint) {
+            let wait = StateReason::new(reason).alert(Role::Administrator);
+            return Ok(Next::Wait(wait.until(after(self.bus.now(), INTERVAL))));
+        }
         let progress = match scratch {
             Some(progress) => progress,
             None => scratch.insert(self.begin(&endpoint).await?),

@@ -184,7 +184,8 @@ pub struct WebhookEndpoint {
     /// Always `webhook_endpoint`.
     #[schema(example = "webhook_endpoint")]
     pub object: &'static str,
-    /// `enabled`, `deleted`, or `disabled` while `webhooks.allowed_origins` doesn't permit the URL.
+    /// `enabled`, `deleted`, or `disabled` if its origin is no longer allowed or its creator has lost
+    /// access. An alert then has the reason.
     #[schema(example = "enabled")]
     pub state: &'static str,
     /// The URL. Callers other than the creator get only its origin, because the rest can be a
@@ -326,11 +327,12 @@ impl Application {
     ) -> Result<WebhookEndpoint, ApiError> {
         let queue = self.0.parts.webhooks.outbox().queue_status(&endpoint.id)?;
         let managed = managed(endpoint);
+        let is_enabled = self.0.parts.webhooks.disabled_reason(endpoint).is_none();
         let origin = endpoint.url.origin().ascii_serialization();
         Ok(WebhookEndpoint {
             id: endpoint.id.clone(),
             object: "webhook_endpoint",
-            state: if endpoint.is_enabled() { "enabled" } else { "disabled" },
+            state: if is_enabled { "enabled" } else { "disabled" },
             url: if is_creator(caller, endpoint) { endpoint.url.to_string() } else { origin },
             events: endpoint.events.clone(),
             secret: None,
@@ -392,7 +394,7 @@ impl Application {
     fn check_new_endpoint(&self, endpoint: &Endpoint) -> Result<(), ApiError> {
         let others = self.0.parts.webhooks.endpoints();
         let others: Vec<_> = others.iter().filter(|other| managed(other).is_some()).collect();
-        let problem = if !endpoint.is_enabled() {
+        let problem = if !endpoint.is_origin_allowed() {
             format!(
                 "its origin isn't allowed: ask the operator to add {} to `webhooks.allowed_origins` in \
                  strongroom.toml, with `allow_private` if it is in a private network or uses http://",
@@ -437,7 +439,9 @@ impl Application {
         require_creator(&call.caller, &endpoint)?;
         let now = self.bus().now();
         let old = std::mem::replace(&mut stored.secret, SigningSecret::generate());
-        stored.previous_secret = (overlap_s > 0).then(|| (old, now.plus_seconds(overlap_s)));
+        let is_revoked = self.bus().read(|state| outbox::creator_problem(state, &stored).is_some());
+        stored.previous_secret =
+            (overlap_s > 0 && !is_revoked).then(|| (old, now.plus_seconds(overlap_s)));
         stored.updated_at = now;
         self.store_endpoint(&call.caller, self.open_endpoint(stored)?).await
     }
@@ -480,8 +484,7 @@ impl Application {
     /// Returns the endpoint, if the caller may resend its deliveries.
     fn endpoint_to_resend_to(&self, caller: &Caller, id: &str) -> Result<Arc<Endpoint>, ApiError> {
         let endpoint = self.endpoint(id)?;
-        if !endpoint.is_enabled() {
-            let problem = "it is disabled, because `webhooks.allowed_origins` lacks its origin";
+        if let Some(problem) = self.0.parts.webhooks.disabled_reason(&endpoint) {
             return Err(ApiError::invalid_field("webhook_endpoint_id", problem));
         }
         require_creator_or_administrator(caller, &endpoint)?;

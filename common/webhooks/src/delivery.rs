@@ -96,7 +96,10 @@ impl Job for Deliveries {
         else {
             return Ok(Next::Done);
         };
-        let Some(client) = &endpoint.client else { return Ok(Next::Done) };
+        let (Some(client), None) = (&endpoint.client, self.webhooks.disabled_reason(&endpoint))
+        else {
+            return Ok(Next::Done);
+        };
         let started = self.worker.now();
         // Another server may already have sent this message. The job that fills the outbox checks
         // that at startup.

@@ -242,8 +242,8 @@ impl Endpoint {
         })
     }
 
-    /// Returns whether events are sent to this endpoint. See [`Self::managed`].
-    pub const fn is_enabled(&self) -> bool {
+    /// Returns whether the configuration allows the endpoint's origin. See [`Self::managed`].
+    pub const fn is_origin_allowed(&self) -> bool {
         self.client.is_some()
     }
 

@@ -28,6 +28,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
+use strongroom_domain::Reason;
 use strongroom_worker::Worker;
 use tokio::sync::mpsc;
 
@@ -37,7 +38,12 @@ use self::delivery::Deliveries;
 #[derive(Clone)]
 pub struct Webhooks(Arc<WebhookParts>);
 
+/// Returns why an endpoint's creator may no longer receive events there, or `None` if they may.
+type CreatorCheck = Box<dyn Fn(&ManagedEndpoint) -> Option<Reason> + Send + Sync>;
+
 struct WebhookParts {
+    /// Set by the services that have an API.
+    creator_check: OnceLock<CreatorCheck>,
     endpoints: Mutex<Vec<Arc<Endpoint>>>,
     outbox: Outbox,
     /// The endpoints for which this server knows what other servers have delivered. See
@@ -54,7 +60,13 @@ impl Webhooks {
         let endpoints = Mutex::new(endpoints.into_iter().map(Arc::new).collect());
         let ready = Mutex::default();
         let deliveries = OnceLock::new();
-        Self(Arc::new(WebhookParts { endpoints, outbox, ready, deliveries }))
+        Self(Arc::new(WebhookParts {
+            creator_check: OnceLock::new(),
+            endpoints,
+            outbox,
+            ready,
+            deliveries,
+        }))
     }
 
     /// Starts the delivery job for a service that sends no log events. All endpoints are ready at
@@ -70,6 +82,24 @@ impl Webhooks {
         let job = Deliveries::new(self.clone(), worker.handle());
         // The job is started only once.
         let _ = self.0.deliveries.set(worker.start(job));
+    }
+
+    /// Disables each endpoint that was created through the API while `check` returns a reason. Call
+    /// it once, before [`Self::start_deliveries`].
+    pub fn check_creators(
+        &self,
+        check: impl Fn(&ManagedEndpoint) -> Option<Reason> + Send + Sync + 'static,
+    ) {
+        let _ = self.0.creator_check.set(Box::new(check));
+    }
+
+    /// Returns why nothing is queued for the endpoint or sent to it, or `None` if it is enabled.
+    pub fn disabled_reason(&self, endpoint: &Endpoint) -> Option<Reason> {
+        if !endpoint.is_origin_allowed() {
+            return Some(reasons::webhook_origin_not_allowed(&endpoint.id));
+        }
+        let EndpointSource::Api(managed) = &endpoint.source else { return None };
+        self.0.creator_check.get()?(managed)
     }
 
     /// Returns all endpoints, oldest first.
@@ -122,7 +152,7 @@ impl Webhooks {
     /// endpoint that subscribes to it. Announcements with the same key are deduplicated.
     pub fn announce(&self, announcement: &Announcement) -> Result<(), OutboxError> {
         for endpoint in self.endpoints() {
-            if endpoint.is_enabled() && endpoint.wants(announcement.kind) {
+            if endpoint.wants(announcement.kind) && self.disabled_reason(&endpoint).is_none() {
                 self.put(&endpoint.id, announcement.message())?;
             }
         }

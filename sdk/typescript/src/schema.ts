@@ -3835,7 +3835,8 @@ export interface components {
              */
             secret?: string | null;
             /**
-             * @description `enabled`, `deleted`, or `disabled` while `webhooks.allowed_origins` doesn't permit the URL.
+             * @description `enabled`, `deleted`, or `disabled` if its origin is no longer allowed or its creator has lost
+             *     access. An alert then has the reason.
              * @example enabled
              */
             state: string;

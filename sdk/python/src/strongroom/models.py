@@ -587,7 +587,10 @@ class WebhookEndpoint(BaseModel):
     secret: str | None = None
     """The signing secret, for a Standard Webhooks library. Null unless this request generated it."""
     state: str
-    """`enabled`, `deleted`, or `disabled` while `webhooks.allowed_origins` doesn't permit the URL."""
+    """
+    `enabled`, `deleted`, or `disabled` if its origin is no longer allowed or its creator has lost
+    access. An alert then has the reason.
+    """
     updated_at: AwareDatetime | None = None
     """When it was created, or its secret was last rotated."""
     url: str

@@ -8,7 +8,7 @@ use strongroom_domain_testkit::names::label;
 use crate::home::{Browser, Running, ServerHome, TestClock, cli, payment, user};
 
 /// Makes Ada a security officer as well as an approver. Her token for that role is `officer`.
-fn with_officer() -> ServerHome {
+pub(crate) fn with_officer() -> ServerHome {
     let home = ServerHome::new();
     let roles = [Role::Approver, Role::Initiator, Role::Officer].into();
     let groups = [label("board")].into();
@@ -17,21 +17,26 @@ fn with_officer() -> ServerHome {
     home
 }
 
-fn issue_token(home: &ServerHome, file: &str, name: &str, role: &str) {
+pub(crate) fn issue_token(home: &ServerHome, file: &str, name: &str, role: &str) {
     let out = home.path(&format!("{file}.token")).display().to_string();
     let arguments = ["--user", &user(name).to_string(), "--role", role, "--out", &out];
     home.say_token("create", &arguments).unwrap();
 }
 
 /// Runs `strongroom user` with the token `file`.
-fn user_command(home: &ServerHome, server: &Running, file: &str, arguments: &[&str]) -> Value {
+pub(crate) fn user_command(
+    home: &ServerHome,
+    server: &Running,
+    file: &str,
+    arguments: &[&str],
+) -> Value {
     let config = home.path("user.toml");
     std::fs::write(&config, format!("server = {:?}\ntoken_file = '{file}.token'\n", server.url))
         .unwrap();
     cli(&[&["user"], arguments, &["--config", config.to_str().unwrap()]].concat()).unwrap()
 }
 
-fn suspend(home: &ServerHome, server: &Running, name: &str) {
+pub(crate) fn suspend(home: &ServerHome, server: &Running, name: &str) {
     let arguments = ["suspend", &user(name).to_string(), "--reason", "a stolen laptop"];
     user_command(home, server, "officer", &arguments);
 }

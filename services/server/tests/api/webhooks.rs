@@ -12,6 +12,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
+use strongroom_domain::governance::{Role, UserChange};
 use tokio::{
     net::TcpListener,
     sync::mpsc,
@@ -20,7 +21,8 @@ use tokio::{
 
 use crate::{
     events::events_of,
-    home::{ApiResponse, Running, ServerHome, payment, write_private},
+    home::{ApiResponse, Running, ServerHome, payment, user, write_private},
+    suspensions::{issue_token, suspend, user_command, with_officer},
 };
 
 /// The secret of the endpoints in configuration files.
@@ -408,6 +410,7 @@ async fn an_endpoint_survives_a_restart_and_works_only_while_its_origin_is_allow
     let mut control = Receiver::start().await;
     let server = home.serve_with(&control.configure(&home, &["client.updated"])).await;
     assert_eq!(server.get(&ian, &path).await.body["state"], "disabled");
+    await_alert(&home, &server, "webhook_origin_not_allowed").await;
     server.create_client(&home, "second").await;
     let withheld = control.next_event(SECRET).await;
     resend(&server, &ian, &withheld, &id).await.is_invalid_field("webhook_endpoint_id");
@@ -417,5 +420,45 @@ async fn an_endpoint_survives_a_restart_and_works_only_while_its_origin_is_allow
 
     let server = home.serve_with(ALLOW_LOOPBACK).await;
     assert_eq!(erp.next_event(&secret).await, withheld);
+    server.stop().await;
+}
+
+async fn await_alert(home: &ServerHome, server: &Running, code: &str) {
+    let opened = async {
+        while !server.get(&home.token("kim"), "/alerts").await.body.to_string().contains(code) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(WAIT_TIMEOUT, opened).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_endpoint_gets_no_events_once_its_creator_has_lost_access() {
+    let home = with_officer();
+    let mut erp = Receiver::start().await;
+    let server = home.serve_with(ALLOW_LOOPBACK).await;
+    let path = format!("{ENDPOINTS}/{}", create(&home, &server, &erp.url).await.text("id"));
+    suspend(&home, &server, "ian");
+    let body = json!({ "external_id": "withheld" });
+    let withheld = server.post(&home.token("cyd"), "/clients", "c", &body).await;
+    await_alert(&home, &server, "webhook_creator_unauthorized").await;
+    let proposed =
+        user_command(&home, &server, "officer", &["reinstate", &user("ian").to_string()]);
+    server.reach_quorum(&home, proposed["id"].as_str().unwrap()).await;
+    await_alert(&home, &server, "webhook_secret_revoked").await;
+    assert!(erp.is_empty());
+
+    issue_token(&home, "new", "ian", "initiator");
+    let rotated =
+        server.post(&home.token("new"), &format!("{path}/rotate-secret"), "r", &json!({})).await;
+    server.stop().await;
+    let server = home.serve_with(ALLOW_LOOPBACK).await;
+    assert_eq!(erp.next_event(&rotated.text("secret")).await["data"], withheld.body);
+    server.stop().await;
+
+    let (roles, groups) = ([Role::Viewer].into(), [].into());
+    home.agree(vec![UserChange::ChangeRights { user: user("ian"), roles, groups }]);
+    let server = home.serve_with(ALLOW_LOOPBACK).await;
+    assert_eq!(server.get(&home.token("kim"), &path).await.body["state"], "disabled");
     server.stop().await;
 }

@@ -24,6 +24,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::{Graph, error};
 use crate::{
+    access::AuthenticationEventKind,
     application::{Application, EventQuery, ListCursor, MAX_WAIT_S},
     caller::Caller,
     concurrency::{Slot, SlotOwner},
@@ -169,12 +170,20 @@ impl Connection {
         let from = self.0.from;
         let token = text("token").and_then(|token| PresentedToken::new(token, from));
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
-        let presented = token.ok_or(ApiError::Unauthenticated)?;
-        let caller = self.0.graph.sign_in.by_token(&presented).await?;
+        let Some(presented) = token else {
+            self.0.graph.sign_in.record(AuthenticationEventKind::InvalidToken, None, from);
+            return Err(self.0.graph.rates.count_guess(from, ApiError::Unauthenticated));
+        };
+        let caller = self.authenticate(&presented).await?;
         let slot = self.0.graph.limiter.take(SlotOwner::from(&caller))?;
         let _ = self.0.admission.set((presented, slot));
         self.0.introduced.notify_one();
         Ok(())
+    }
+
+    async fn authenticate(&self, presented: &PresentedToken) -> Result<Caller, ApiError> {
+        let caller = self.0.graph.sign_in.by_token(presented).await;
+        caller.map_err(|failure| self.0.graph.rates.count_guess(self.0.from, failure))
     }
 
     /// Completes if no token arrives in time, which closes the connection. Otherwise, it never
@@ -188,7 +197,7 @@ impl Connection {
 
     async fn admit(&self) -> Result<(Caller, PresentedToken, OwnedSemaphorePermit), ApiError> {
         let (presented, _) = self.0.admission.get().ok_or(ApiError::Unauthenticated)?;
-        let caller = self.0.graph.sign_in.by_token(presented).await?;
+        let caller = self.authenticate(presented).await?;
         self.0.graph.rates.take(&caller)?;
         let stream = Arc::clone(&self.0.streams).try_acquire_owned().map_err(|_| {
             ApiError::Unavailable(format!("this connection has {STREAMS} streams: close one"))

@@ -50,13 +50,7 @@ pub async fn check(
         let _slot = shared.rates.slot(load, SlotOwner::Stranger(network_of(peer.0)))?;
         return Ok(next.run(request).await);
     }
-    // An attacker who guesses tokens or signatures soon gets nothing but rate-limit errors.
-    let count_guess = |failure: ApiError| {
-        if matches!(failure, ApiError::Unauthenticated | ApiError::RequestSignature(_)) {
-            return shared.rates.failed(peer.0).err().unwrap_or(failure);
-        }
-        failure
-    };
+    let count_guess = |failure| shared.rates.count_guess(peer.0, failure);
     let (mut parts, mut body) = request.into_parts();
     let caller = identify(&shared, peer, &mut parts).await.map_err(count_guess)?;
     AccessLog::attribute(&parts.extensions, &caller);

@@ -69,6 +69,15 @@ impl RateLimits {
         self.strangers.check_key(&network_of(peer)).map_err(|_| ApiError::TooMany)
     }
 
+    /// Counts `failure` if it is a failed authentication. Returns the error for the caller, so that
+    /// an attacker who guesses tokens or signatures soon gets nothing but rate-limit errors.
+    pub(crate) fn count_guess(&self, peer: IpAddr, failure: ApiError) -> ApiError {
+        if matches!(failure, ApiError::Unauthenticated | ApiError::RequestSignature(_)) {
+            return self.failed(peer).err().unwrap_or(failure);
+        }
+        failure
+    }
+
     /// Counts a message from an admitted counterparty VASP. Fails if it has sent too many.
     pub fn message(&self, tls_key: Digest) -> Result<(), ApiError> {
         self.institutions.check_key(&tls_key).map_err(|_| ApiError::TooMany)

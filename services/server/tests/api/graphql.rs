@@ -4,6 +4,7 @@
 use crate::home::{Running, ServerHome, payment, user};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
+use strongroom_domain::governance::Role;
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
     MaybeTlsStream, WebSocketStream, connect_async,
@@ -302,5 +303,20 @@ async fn introspection_and_waiting_are_bounded() {
         let message = refused["errors"][0]["message"].as_str().unwrap_or_default();
         assert!(message.contains("at most"), "{query}: {refused}");
     }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn failed_websocket_logins_count_against_their_address() {
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nfailures_per_minute = 2\n").await;
+    // Another server's token is well formed, but unknown here.
+    for token in ["malformed", &ServerHome::new().token_as(Role::Officer)] {
+        let mut socket = connect(&server).await;
+        send(&mut socket, json!({ "type": "connection_init", "payload": { "token": token } }))
+            .await;
+        assert!(socket.next().await.unwrap().unwrap().is_close());
+    }
+    server.get("wrong", "/me").await.is_problem(429, "too-many-requests");
     server.stop().await;
 }

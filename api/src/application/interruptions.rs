@@ -8,7 +8,6 @@ use strongroom_domain::{
     FreezeId, KeyId, Reason, SignerId, State, WalletId,
     freeze::{ActiveFreeze, FreezeScope},
     key::{Key, KeyScheme},
-    labels::LabelTarget,
 };
 
 use super::{Application, Operation, ReasonPresenter, operation::get, views};
@@ -35,8 +34,7 @@ pub(super) fn operations() -> Vec<Operation> {
 
 /// A [`views::Interruption`] whose reason isn't rendered yet.
 pub(super) struct Interruption {
-    pub(super) covers: String,
-    label: Option<String>,
+    scope: FreezeScope,
     pub(super) everything: bool,
     reason: Reason,
 }
@@ -44,9 +42,9 @@ pub(super) struct Interruption {
 impl Application {
     /// Returns the current interruptions, starting with those that block all withdrawals.
     pub fn interruptions(&self, presenter: &ReasonPresenter) -> Vec<views::Interruption> {
-        let view = |Interruption { covers, label, everything, reason }| views::Interruption {
-            covers,
-            label,
+        let view = |Interruption { scope, everything, reason }| views::Interruption {
+            covers: scope.to_string(),
+            label: presenter.scope_label(&scope),
             everything,
             reason: presenter.view(&reason),
         };
@@ -57,7 +55,7 @@ impl Application {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
         let wallets: Vec<(KeyId, WalletId)> = self.bus().read(|state| {
             interruptions
-                .extend(state.freezes.active().map(|(id, frozen)| interruption(state, id, frozen)));
+                .extend(state.freezes.active().map(|(id, frozen)| interruption(id, frozen)));
             state
                 .keys
                 .iter()
@@ -81,8 +79,7 @@ impl Application {
         let trouble = checkpoints.health().trouble;
         let cause = trouble.or_else(|| is_first.then(reasons::first_checkpoint_pending))?;
         let reason = reasons::interrupted_by_missing_witnesses(cause);
-        let covers = FreezeScope::Everything.to_string();
-        Some(Interruption { covers, label: None, everything: true, reason })
+        Some(Interruption { scope: FreezeScope::Everything, everything: true, reason })
     }
 }
 
@@ -111,27 +108,12 @@ fn stopped_wallet(
         count if count < threshold => reasons::interrupted_by_missing_signers(threshold, count),
         _ => return None,
     };
-    let covers = FreezeScope::Wallet(wallet).to_string();
-    let label = state.labels.get(LabelTarget::Wallet(wallet)).map(ToString::to_string);
-    Some(Interruption { covers, label, everything: false, reason })
+    Some(Interruption { scope: FreezeScope::Wallet(wallet), everything: false, reason })
 }
 
-fn interruption(state: &State, id: FreezeId, frozen: &ActiveFreeze) -> Interruption {
-    let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
-    let label = match &frozen.scope {
-        FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
-        FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),
-        FreezeScope::Destination { network, address } => {
-            let governance = state.governance.in_force().ok();
-            governance.and_then(|governance| {
-                Some(governance.policy.label(*network, address)?.to_string())
-            })
-        }
-        FreezeScope::Everything => None,
-    };
+fn interruption(id: FreezeId, frozen: &ActiveFreeze) -> Interruption {
     Interruption {
-        covers: frozen.scope.to_string(),
-        label,
+        scope: frozen.scope.clone(),
         everything: frozen.scope == FreezeScope::Everything,
         reason: if id.is_halt() {
             reasons::interrupted_by_halt(&frozen.reason)

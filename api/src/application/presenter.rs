@@ -9,6 +9,7 @@
 
 use strongroom_domain::{
     ClientId, Reason, State, Tokens,
+    freeze::FreezeScope,
     labels::{LabelTarget, Labels},
     reason::{ReasonParam, ReasonRenderer},
 };
@@ -83,6 +84,36 @@ impl ReasonPresenter {
     /// Whether the caller may read the label of every entity that the reason refers to.
     pub(super) fn may_read_labels(&self, reason: &Reason) -> bool {
         entities(reason).into_iter().all(|entity| self.may_read_label(entity))
+    }
+
+    /// Returns the label of what `scope` covers, if it has one that the caller may read.
+    pub(super) fn scope_label(&self, scope: &FreezeScope) -> Option<String> {
+        let bus = self.application.bus();
+        let label_of = |entity| {
+            let label = bus.read(|state| state.labels.get(entity).map(ToString::to_string));
+            label.filter(|_| self.may_read_label(entity))
+        };
+        match scope {
+            FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
+            FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),
+            FreezeScope::Destination { network, address } => {
+                let label = bus.read(|state| {
+                    Some(
+                        state
+                            .governance
+                            .in_force()
+                            .ok()?
+                            .policy
+                            .label(*network, address)?
+                            .to_string(),
+                    )
+                });
+                label.filter(|_| {
+                    self.application.authorization().permits(&self.caller, "read_policy")
+                })
+            }
+            FreezeScope::Everything => None,
+        }
     }
 
     fn may_read_label(&self, entity: LabelTarget) -> bool {

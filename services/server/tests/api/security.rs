@@ -2,6 +2,7 @@
 //! its own address.
 
 use crate::home::{Browser, Running, ServerHome, TestClock};
+use crate::suspensions::with_officer;
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,4 +161,21 @@ async fn the_access_log_names_callers_but_nothing_that_they_wrote() {
     assert_eq!((&read["status"], &read["ip"]), (&json!(200), &json!("127.0.0.1")));
     assert!(officer.contains(read["token"].as_str().unwrap()), "{read}");
     assert_eq!(find("status", json!(401))["count"], 3);
+}
+
+#[tokio::test]
+async fn an_interruption_has_a_label_only_for_callers_who_may_read_it() {
+    let home = with_officer();
+    let server = home.serve().await;
+    let client = json!({ "external_id": "c-1", "label": "Aurora Capital" });
+    let client = server.post(&home.token("ian"), "/clients", "c", &client).await.text("id");
+    let freeze = json!({ "scope": { "client": client }, "reason": "An investigation" });
+    let frozen = server.post(&home.token("officer"), "/freezes", "f", &freeze).await;
+    assert_eq!(frozen.status, 201, "{frozen:?}");
+    for (name, may_read) in [("eve", true), ("kim", false)] {
+        let listed = server.get(&home.token(name), "/interruptions").await.body.to_string();
+        assert!(listed.contains(&client), "{listed}");
+        assert_eq!(listed.contains("Aurora"), may_read, "{listed}");
+    }
+    server.stop().await;
 }

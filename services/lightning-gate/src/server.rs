@@ -14,7 +14,7 @@ use axum::{
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
     CreatedInvoice, GateEvent, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
     genesis_block,
@@ -22,14 +22,17 @@ use strongroom_chains::lightning::gate::{
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
+    task::JoinHandle,
     time::{sleep, timeout},
 };
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{Accept, TlsAcceptor, server::TlsStream};
 use tower::ServiceExt as _;
 
-/// Bounds the resources that unauthenticated clients can tie up before the TLS handshake rejects
-/// them.
+/// The maximum number of authenticated connections.
 const MAX_CONNECTIONS: usize = 16;
+/// The maximum number of unfinished TLS handshakes. A new connection evicts the oldest, so that idle
+/// ones can't lock out the custody server.
+const MAX_HANDSHAKES: usize = 128;
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The timeout for a TLS handshake, and for reading a request's headers.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,20 +113,22 @@ async fn funds(State(gate): State<Arc<Gate>>) -> HandlerResult<GateFunds> {
     gate.funds().await.map(Json)
 }
 
-/// Serves `router` over TLS, with at most 16 concurrent connections. Never returns.
+/// Serves `router` over TLS, with at most 16 authenticated connections. Never returns.
 pub async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, router: Router) {
     let tls = TlsAcceptor::from(tls);
-    // Further connections wait in the kernel's accept queue.
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+    let mut handshakes = VecDeque::<JoinHandle<()>>::new();
+    loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                let tls = tls.clone();
-                let router = router.clone();
-                tokio::spawn(async move {
-                    serve_connection(stream, tls, router).await;
-                    drop(permit);
-                });
+                handshakes.retain(|handshake| !handshake.is_finished());
+                if handshakes.len() >= MAX_HANDSHAKES
+                    && let Some(oldest) = handshakes.pop_front()
+                {
+                    oldest.abort();
+                }
+                let admitting = admit(tls.accept(stream), Arc::clone(&permits), router.clone());
+                handshakes.push_back(tokio::spawn(admitting));
             }
             Err(error) => {
                 tracing::error!(%error, "connections can't be accepted");
@@ -133,24 +138,56 @@ pub async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, router: Router
     }
 }
 
-async fn serve_connection(stream: TcpStream, tls: TlsAcceptor, router: Router) {
-    let stream = match timeout(TIMEOUT, tls.accept(stream)).await {
-        Ok(Ok(stream)) => TokioIo::new(stream),
-        Ok(Err(error)) => {
-            tracing::warn!(%error, "a TLS handshake failed");
-            return;
+/// Authenticates a connection, waits for a permit, and moves it to a task that is never evicted.
+async fn admit(handshake: Accept<TcpStream>, permits: Arc<Semaphore>, router: Router) {
+    match timeout(TIMEOUT, handshake).await {
+        Ok(Ok(stream)) => {
+            let permit = permits.acquire_owned().await;
+            tokio::spawn(async move {
+                serve_connection(stream, router).await;
+                drop(permit);
+            });
         }
-        Err(_late) => {
-            tracing::warn!("a TLS handshake took too long");
-            return;
-        }
-    };
+        Ok(Err(error)) => tracing::warn!(%error, "a TLS handshake failed"),
+        Err(_late) => tracing::warn!("a TLS handshake took too long"),
+    }
+}
+
+async fn serve_connection(stream: TlsStream<TcpStream>, router: Router) {
     let response = service_fn(move |request: hyper::Request<Incoming>| {
         router.clone().oneshot(request.map(Body::new))
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(TIMEOUT);
-    if let Err(error) = http.serve_connection(stream, response).await {
+    if let Err(error) = http.serve_connection(TokioIo::new(stream), response).await {
         tracing::debug!(%error, "a connection failed");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_transport::{TlsKey, connecting, listening};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio_rustls::TlsConnector;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn idle_connections_do_not_lock_out_the_server() {
+        let key = TlsKey::from_seed(&[1; 32]);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(serve(listener, listening(&key, |_| true).unwrap(), Router::new()));
+        let connector = TlsConnector::from(Arc::new(connecting(&key, key.public_key()).unwrap()));
+        let mut idle = Vec::new();
+        for _ in 0..MAX_HANDSHAKES {
+            idle.push(TcpStream::connect(address).await.unwrap());
+        }
+        // The second idle connection is still open afterwards, so the first request awaited no timeout.
+        for socket in [TcpStream::connect(address).await.unwrap(), idle.remove(1)] {
+            let mut stream = connector.connect(address.ip().into(), socket).await.unwrap();
+            stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+            assert_eq!(stream.read_u8().await.unwrap(), b'H');
+        }
     }
 }

@@ -5,7 +5,7 @@
 //! queue is full, the readers block, which applies backpressure.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     io,
     net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs},
     os::fd::{AsRawFd, OwnedFd, RawFd},
@@ -31,7 +31,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The resource limits and timeouts of a [`Server`].
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The maximum number of open connections, including those still in their handshake.
+    /// The maximum number of open connections, including those still in their handshake. At the
+    /// limit, a new one evicts the oldest of those, so that idle ones can't lock out the server.
     pub connections: usize,
     /// The number of requests that are handled concurrently.
     pub workers: usize,
@@ -68,6 +69,8 @@ pub struct Server {
     /// A duplicate of each open connection's socket, by file descriptor, for closing it at
     /// shutdown.
     sockets: Mutex<BTreeMap<RawFd, TcpStream>>,
+    /// The keys in `sockets` whose handshake is unfinished, oldest first.
+    handshakes: Mutex<VecDeque<RawFd>>,
 }
 
 /// Stops [`Server::run`] from another thread.
@@ -97,7 +100,15 @@ impl Server {
         let socket = TcpStream::from(OwnedFd::from(listener.try_clone()?));
         let shutdown_handle =
             ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
-        Ok(Self { listener, tls, servers, limits, shutdown_handle, sockets: Mutex::default() })
+        Ok(Self {
+            listener,
+            tls,
+            servers,
+            limits,
+            shutdown_handle,
+            sockets: Mutex::default(),
+            handshakes: Mutex::default(),
+        })
     }
 
     /// Returns the bound address, including the assigned port if port 0 was requested.
@@ -126,7 +137,7 @@ impl Server {
                     Ok(Some((number, socket))) => {
                         let requests = requests.clone();
                         scope.spawn(move || {
-                            self.read_requests(socket, &requests);
+                            self.read_requests(number, socket, &requests);
                             self.sockets().remove(&number);
                         });
                     }
@@ -148,16 +159,20 @@ impl Server {
         });
     }
 
-    /// Registers a new connection and returns its key in `sockets`, or `None` if the connection
-    /// limit is reached.
+    /// Registers a new connection and returns its key in `sockets`, or `None` if authenticated
+    /// connections have reached the limit.
     fn admit(&self, socket: TcpStream) -> io::Result<Option<(RawFd, TcpStream)>> {
         let mut sockets = self.sockets();
         if sockets.len() >= self.limits.connections {
-            return Ok(None);
+            let oldest = self.handshakes().pop_front().and_then(|number| sockets.get(&number));
+            let Some(oldest) = oldest else { return Ok(None) };
+            // Its reader thread then exits. The socket may already be closed.
+            let _ = oldest.shutdown(Shutdown::Both);
         }
         let copy = socket.try_clone()?;
         let number = copy.as_raw_fd();
         sockets.insert(number, copy);
+        self.handshakes().push_back(number);
         Ok(Some((number, socket)))
     }
 
@@ -165,10 +180,16 @@ impl Server {
         self.sockets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn handshakes(&self) -> MutexGuard<'_, VecDeque<RawFd>> {
+        self.handshakes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Runs a connection's reader thread: performs the handshake, then queues requests until it
     /// closes.
-    fn read_requests(&self, socket: TcpStream, requests: &SyncSender<Request>) {
-        let connection = match Connection::accept(socket, Arc::clone(&self.tls), self.limits) {
+    fn read_requests(&self, number: RawFd, socket: TcpStream, requests: &SyncSender<Request>) {
+        let accepted = Connection::accept(socket, Arc::clone(&self.tls), self.limits);
+        self.handshakes().retain(|other| *other != number);
+        let connection = match accepted {
             Ok(connection) => Arc::new(connection),
             Err(error) => {
                 tracing::warn!(%error, "a TLS handshake failed");

@@ -269,6 +269,14 @@ fn incomplete_frames_and_silence_time_out() {
 }
 
 #[test]
+fn idle_connections_do_not_lock_out_the_server() {
+    with_server(Limits { connections: 2, ..quick() }, echo, |fixture| {
+        let _idle = [(); 4].map(|()| TcpStream::connect(fixture.address).unwrap());
+        assert!(!is_refused(fixture.client()));
+    });
+}
+
+#[test]
 fn connections_over_the_limit_are_refused() {
     with_server(Limits { connections: 2, ..quick() }, echo, |fixture| {
         let mut open = [fixture.client(), fixture.client()];

@@ -31,6 +31,8 @@ pub enum NodeError {
         node: String,
         /// What failed.
         reason: String,
+        /// Whether the node has asked for fewer requests, so that splitting the call would not help.
+        is_rate_limited: bool,
     },
     /// The node returned an error for the call. A rejected transaction is reported as
     /// [`BroadcastOutcome::Rejected`](crate::BroadcastOutcome::Rejected) instead.

@@ -168,6 +168,19 @@ async fn missing_evm_receipts_never_lose_a_deposit() {
     }
 }
 
+#[tokio::test]
+async fn a_rate_limited_node_is_not_asked_for_each_receipt() {
+    let (_, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
+    let responses = vec![
+        ("eth_chainId", json!("0x1")),
+        ("eth_getBlockByNumber", evm_block()),
+        ("eth_getBlockReceipts", json!({ "code": 429 })),
+        ("eth_getTransactionReceipt", Value::Null),
+    ];
+    let read = block_5_with(Network::ETHEREUM, &tokens, responses).await;
+    assert!(matches!(read, Err(NodeError::Unavailable { is_rate_limited: true, .. })), "{read:?}");
+}
+
 /// A node rejects the whole `getBlock` request if the block contains a transaction version that the
 /// caller doesn't accept.
 #[tokio::test]

@@ -444,7 +444,11 @@ impl Reconciliation {
                 // The scan is over, so its response must come soon.
                 None => timeout(RESPONSE_TIMEOUT, &mut scan.response).await.unwrap_or_else(|_| {
                     let reason = "the node finished its scan, but its response was lost".to_owned();
-                    Err(NodeError::Unavailable { node: network.to_string(), reason })
+                    Err(NodeError::Unavailable {
+                        node: network.to_string(),
+                        reason,
+                        is_rate_limited: false,
+                    })
                 }),
             },
         };

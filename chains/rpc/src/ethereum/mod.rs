@@ -183,12 +183,16 @@ impl EthereumNode {
     /// completeness can't be checked.
     ///
     /// This is best effort: some nodes lack the method, reject or never finish long responses, or
-    /// omit the last transaction. The caller fetches missing receipts individually.
+    /// omit the last transaction. The caller fetches missing receipts individually. A rate limit is
+    /// an error, because that would multiply the requests.
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<Txid, Outcome>, NodeError> {
         let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
             match self.rpc.request("eth_getBlockReceipts", request).await {
-                Err(error @ NodeError::WrongChain { .. }) => return Err(error),
+                Err(
+                    error @ (NodeError::WrongChain { .. }
+                    | NodeError::Unavailable { is_rate_limited: true, .. }),
+                ) => return Err(error),
                 response => response.unwrap_or_default(),
             };
         let outcomes = outcomes.unwrap_or_default().into_iter();

@@ -63,7 +63,11 @@ async fn a_rate_limit_slows_a_scan_and_an_outage_fails_it() {
         let failures = &Cell::new(failures);
         let read = |&item: &u32| async move {
             if item == 9 && failures.replace(failures.get().saturating_sub(1)) > 0 {
-                return Err(NodeError::Unavailable { node: "node".into(), reason: "429".into() });
+                return Err(NodeError::Unavailable {
+                    node: "node".into(),
+                    reason: "429".into(),
+                    is_rate_limited: true,
+                });
             }
             Ok(item)
         };

@@ -10,7 +10,7 @@ use tokio::{
 /// Starts a node that serves requests concurrently, each after `latency`, and returns its URL.
 ///
 /// `respond` maps a raw HTTP request to its result, or to `None` for a 404. An object with a `code`
-/// field is sent as a JSON-RPC error.
+/// field is sent as a JSON-RPC error. The code 429 is also sent as the HTTP status.
 pub(crate) async fn serve_with(
     latency: Duration,
     respond: impl Fn(&str) -> Option<Value> + Send + Sync + 'static,
@@ -25,7 +25,11 @@ pub(crate) async fn serve_with(
             tokio::spawn(async move {
                 let Some(request) = read_request(&mut stream).await else { return };
                 let response = respond(&request);
-                let status = if response.is_some() { "200 OK" } else { "404 Not Found" };
+                let status = match &response {
+                    Some(response) if response["code"] == 429 => "429 Too Many Requests",
+                    Some(_) => "200 OK",
+                    None => "404 Not Found",
+                };
                 let body = json_rpc_envelope(&request, response.unwrap_or_default()).to_string();
                 let length = body.len();
                 let head =

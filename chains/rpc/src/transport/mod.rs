@@ -121,6 +121,7 @@ impl Transport {
             .connect_timeout(endpoint.time_limit)
             .build()
             .map_err(|error| NodeError::Unavailable {
+                is_rate_limited: false,
                 node: endpoint.name(),
                 reason: format!("no HTTP client: {error}"),
             })?;
@@ -340,7 +341,7 @@ impl Transport {
         mut request: reqwest::RequestBuilder,
     ) -> Result<(u16, Vec<u8>), NodeError> {
         if !self.pause().is_zero() {
-            return Err(self.unavailable("it has requested a pause with Retry-After"));
+            return Err(self.outage("it has requested a pause with Retry-After", true));
         }
         request = request.header("accept-encoding", "gzip");
         let login =
@@ -371,9 +372,8 @@ impl Transport {
                 let explanation =
                     explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
                 let explanation = explanation.unwrap_or_default();
-                return Err(
-                    self.unavailable(format!("it responds with HTTP {status}{explanation}"))
-                );
+                let reason = format!("it responds with HTTP {status}{explanation}");
+                return Err(self.outage(&reason, status == 429));
             }
             _ => {}
         }
@@ -462,7 +462,15 @@ impl Transport {
     }
 
     pub(crate) fn unavailable(&self, reason: impl Into<String>) -> NodeError {
-        NodeError::Unavailable { node: self.endpoint.name(), reason: self.sanitize(&reason.into()) }
+        self.outage(&reason.into(), false)
+    }
+
+    fn outage(&self, reason: &str, is_rate_limited: bool) -> NodeError {
+        NodeError::Unavailable {
+            node: self.endpoint.name(),
+            reason: self.sanitize(reason),
+            is_rate_limited,
+        }
     }
 
     pub(crate) fn malformed(&self, method: &str, reason: &(impl ToString + ?Sized)) -> NodeError {

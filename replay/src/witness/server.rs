@@ -5,6 +5,7 @@ use super::{Witness, WitnessResponse};
 use hyper::body::{Body as _, Incoming};
 use hyper::{Method, Request, Response, header, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
@@ -13,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use strongroom_eventlog::NOTE_LIMIT;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinHandle;
 
-/// Further connections wait in the listen backlog.
+/// A further connection evicts the oldest, so that idle ones can't lock out the log's server.
 const MAX_CONNECTIONS: usize = 64;
 /// Enough for a checkpoint, the first line and up to 63 proof hashes, at 64 bytes per line.
 const MAX_BODY_BYTES: usize = NOTE_LIMIT + 64 * 64;
@@ -28,13 +29,17 @@ const ROUTES: &str = "use POST /add-checkpoint or GET /<origin hash>/checkpoint\
 
 /// Serves `witness` on `listener` until the future is dropped.
 pub async fn serve(listener: TcpListener, witness: Arc<Witness>) -> io::Result<()> {
-    let free_connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let mut open = VecDeque::<JoinHandle<()>>::new();
     loop {
-        let permit =
-            Arc::clone(&free_connections).acquire_owned().await.map_err(io::Error::other)?;
         match listener.accept().await {
             Ok((stream, _)) => {
-                tokio::spawn(connection(stream, Arc::clone(&witness), permit));
+                open.retain(|task| !task.is_finished());
+                open.push_back(tokio::spawn(connection(stream, Arc::clone(&witness))));
+                if open.len() > MAX_CONNECTIONS
+                    && let Some(oldest) = open.pop_front()
+                {
+                    oldest.abort();
+                }
             }
             // Accept errors, such as too many open files, are transient, so retry shortly.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -42,14 +47,13 @@ pub async fn serve(listener: TcpListener, witness: Arc<Witness>) -> io::Result<(
     }
 }
 
-async fn connection(stream: TcpStream, witness: Arc<Witness>, permit: OwnedSemaphorePermit) {
+async fn connection(stream: TcpStream, witness: Arc<Witness>) {
     let service = service_fn(move |request| respond(request, Arc::clone(&witness)));
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(64 * 1024);
     // Errors are ignored, because the client retries.
     let served = http.serve_connection(TokioIo::new(stream), service);
     let _ = tokio::time::timeout(CONNECTION_TIMEOUT, served).await;
-    drop(permit);
 }
 
 async fn respond(

@@ -17,9 +17,13 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{AddCheckpoint, Note, Receipt, TreeHead, export::RawEntry, leaf_hash};
-use strongroom_replay::{Fault, Witness, read_policy, read_receipt};
+use strongroom_replay::{Fault, Witness, read_policy, read_receipt, serve};
 use strongroom_secrets::hd::check_words;
 use strongroom_store_testkit::export_bytes;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+};
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
@@ -185,6 +189,26 @@ async fn a_forked_log_gets_no_majority_of_witnesses() {
     for (head, witness) in [(cut, 1), (other, 2)] {
         let (exit_code, output) = verified(&dir.log, dir.path(), &cosigned(head, [witness]));
         assert_eq!(exit_code, code(Fault::BadCheckpoint), "{output}");
+    }
+}
+
+#[tokio::test]
+async fn idle_connections_do_not_block_a_witness() {
+    let directory = tempfile::tempdir().unwrap();
+    let witness = Witness::open(directory.path(), witness_key(1), &witness_policy()).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(serve(listener, witness.into()));
+    let mut sockets = Vec::new();
+    // One fewer than twice the limit, so that connection 63 is the oldest to survive.
+    for _ in 0..127 {
+        sockets.push(TcpStream::connect(address).await.unwrap());
+    }
+    // An earlier connection is still open afterwards, so the newest one awaited no timeout.
+    for index in [126, 63] {
+        let mut socket = sockets.remove(index);
+        socket.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+        assert_eq!(socket.read_u8().await.unwrap(), b'H');
     }
 }
 

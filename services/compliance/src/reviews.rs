@@ -6,14 +6,13 @@
 //! possible name match.
 
 use crate::{names::rules, private::StoreError, store::Tray, travel::Ids};
-use std::{ops::Bound, path::Path};
+use std::{collections::BinaryHeap, iter, path::Path};
 use strongroom_domain::{
-    DepositId, Digest, ScreeningStatus, State, Timestamp, checks_of, newest_result,
+    Digest, Network, ScreeningStatus, State, Timestamp, checks_of, newest_result,
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     screening_status,
 };
 use strongroom_follower::VerifiedLog;
-use uuid::Uuid;
 
 /// The directory with one file per sampled or stopped payment. Each contains the check that
 /// officers must review.
@@ -36,27 +35,45 @@ pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<Scre
     checks_of(state, about).ok()?.into_keys().find(|check| !is_cleared_by_officers(check))
 }
 
-/// Returns the open payments following `after`: first deposits, then transfers. Transfers are
-/// listed newest first, because `State::open_transfers` keeps each until it is finalized, and old
-/// ones rarely await review.
+/// Returns the open payments following `after`: first each network's deposits, then transfers. Both
+/// are listed newest first, because old ones rarely await review.
 pub(crate) fn open_payments(
     state: &State,
     after: Option<&ScreeningSubject>,
 ) -> impl Iterator<Item = ScreeningSubject> {
-    let (deposit, transfer) = match after {
-        Some(ScreeningSubject::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
-        // All deposits come before the transfers.
-        Some(ScreeningSubject::Transfer(id)) => {
-            (Bound::Excluded(DepositId(Uuid::max())), Bound::Excluded(*id))
+    let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
+    let transfers = state.open_transfers.iter().copied().map(ScreeningSubject::Transfer);
+    let key = |about: ScreeningSubject| Some((arrival(state, &about)?, about));
+    // A cursor whose payment has ended restarts the list, which hides nothing.
+    let end = after.cloned().and_then(key);
+    let keys = deposits.chain(transfers).filter_map(key);
+    let mut remaining: BinaryHeap<_> =
+        keys.filter(|key| end.as_ref().is_none_or(|end| key < end)).collect();
+    iter::from_fn(move || remaining.pop().map(|(_, about)| about))
+}
+
+/// When a payment arrived. Its ID doesn't show that, because IDs are hashes.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Arrival {
+    Transfer { log_position: u64 },
+    Deposit { network: Network, height: u64 },
+}
+
+/// Returns `None` for a payment that has ended, and so awaits no review.
+fn arrival(state: &State, about: &ScreeningSubject) -> Option<Arrival> {
+    match about {
+        ScreeningSubject::Transfer(id) => Some(Arrival::Transfer {
+            log_position: state.transfers.get(id)?.request()?.position.get(),
+        }),
+        ScreeningSubject::Deposit(id) => {
+            let seen = state.deposits.get(id)?.seen()?;
+            Some(Arrival::Deposit {
+                network: state.network_of(seen.wallet)?,
+                height: seen.block.height,
+            })
         }
-        Some(ScreeningSubject::Address { .. }) | None => (Bound::Unbounded, Bound::Unbounded),
-    };
-    let deposits = state.checked_deposits.range((deposit, Bound::Unbounded));
-    let transfers = state.open_transfers.range((Bound::Unbounded, transfer)).rev();
-    deposits
-        .copied()
-        .map(ScreeningSubject::Deposit)
-        .chain(transfers.copied().map(ScreeningSubject::Transfer))
+        ScreeningSubject::Address { .. } => None,
+    }
 }
 
 /// Returns a payment's checks that await review by compliance officers, each with the commitment to
@@ -126,5 +143,23 @@ impl Reviews {
         }
         self.add(about, check)?;
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_domain_testkit::{TestLedger, commands::intent, names::LTC_WALLET};
+
+    use super::*;
+
+    #[test]
+    fn withdrawals_are_listed_newest_first_whatever_their_ids() {
+        let mut ledger = TestLedger::funded();
+        let [first, second, third] = [2, 3, 1].map(|n| {
+            ledger.run(ledger.request(n, LTC_WALLET, 1_000));
+            ScreeningSubject::Transfer(intent(n, LTC_WALLET, 1_000).transfer)
+        });
+        assert!(open_payments(&ledger.state, Some(&second)).eq([first.clone()]));
+        assert!(open_payments(&ledger.state, None).eq([third, second, first]));
     }
 }

@@ -277,9 +277,10 @@ mod tests {
 
     #[test]
     fn the_pages_have_each_payment_once_and_look_at_few_others() {
-        let mut state = State::default();
-        state.open_transfers.extend((1..5_000).map(|id| TransferId(Uuid::from_u128(id))));
-        state.checked_deposits.extend((1..5_000).map(|id| DepositId(Uuid::from_u128(id))));
+        let payments = |after: Option<&ScreeningSubject>| {
+            let first = after.map_or(1, |about| topic_of(about).as_u128() + 1);
+            (first..10_000).map(|id| ScreeningSubject::Transfer(TransferId(Uuid::from_u128(id))))
+        };
         let waits = |about: &ScreeningSubject| {
             let id = topic_of(about).as_u128();
             id < 120 || id.is_multiple_of(90)
@@ -288,7 +289,7 @@ mod tests {
         let mut after = None;
         loop {
             let looked_at = Cell::new(0);
-            let (page, last) = collect_page(open_payments(&state, after.as_ref()), |about| {
+            let (page, last) = collect_page(payments(after.as_ref()), |about| {
                 looked_at.set(looked_at.get() + 1);
                 waits(&about).then_some(about)
             });
@@ -299,6 +300,6 @@ mod tests {
                 break;
             }
         }
-        assert_eq!(listed, open_payments(&state, None).filter(waits).collect::<Vec<_>>());
+        assert_eq!(listed, payments(None).filter(waits).collect::<Vec<_>>());
     }
 }

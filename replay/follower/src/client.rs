@@ -188,10 +188,12 @@ impl Client {
                 AskError::Unavailable(format!("{} gave an unexpected response: {error}", self.url))
             });
         }
-        let message = format!("{} responds with {status} {}", self.url, detail(body));
+        let detail = detail(body);
+        let message = format!("{} responds with {status} {detail}", self.url);
         let refusals = [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY];
         Err(if refusals.contains(&status) {
-            AskError::Refused(message)
+            // Compliance officers read this, and the URL and status tell them nothing.
+            AskError::Refused(if detail.is_empty() { message } else { detail })
         } else {
             AskError::Unavailable(message)
         })

@@ -156,7 +156,8 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let list = json!({ "list": "own", "sha256": "00".repeat(32) });
     let body = json!({ "subject": { "accept_list": list } });
     let refused = client(SEED).post("/api/v1/approvals", "once-0000000001", &body).await;
-    assert!(matches!(refused, Err(AskError::Refused(_))), "{refused:?}");
+    let Err(AskError::Refused(message)) = refused else { panic!("{refused:?}") };
+    assert!(!message.contains(&server.origin()), "{message}");
     server.stop().await;
 }
 

@@ -14,7 +14,7 @@ use crate::{
     Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId, WalletId,
     approval_message,
     governance::ActiveGovernance,
-    key::{Confirmed, EpochConfirmed},
+    key::{Confirmed, EpochConfirmed, RoundPublished},
 };
 use serde::{Deserialize, Serialize};
 
@@ -233,10 +233,18 @@ pub enum SignerResponse {
         /// The identity key's Ed25519 signature over [`crate::approval_message::abstention`].
         signature: Bytes,
     },
-    /// The response to [`SignerRequest::Step`], except in the last round of a ceremony.
+    /// The response to [`SignerRequest::Step`] in a key ceremony, refresh or reshare, except in the
+    /// last round.
+    CeremonyStepped {
+        /// The signed broadcast, for the server to record in the log. `None` if the round has only
+        /// private messages.
+        published: Option<RoundPublished>,
+        /// Encrypted messages to individual signers.
+        private_messages: Vec<PrivateMessage>,
+    },
+    /// The response to [`SignerRequest::Step`] in a signing session.
     Stepped {
-        /// The broadcast to all signers. The server records it in the log if it belongs to a
-        /// ceremony. In the last round of a signing session, it contains the partial signatures,
+        /// The broadcast to all signers. In the last round, it contains the partial signatures,
         /// which the server aggregates.
         message: Bytes,
         /// Encrypted messages to individual signers.

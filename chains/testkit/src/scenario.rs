@@ -12,13 +12,13 @@ use strongroom_domain::{
     account::{Cause, JournalEntry, LedgerAccount, Posted, Purpose},
     approval_message,
     governance::{Enrollment, GovernanceConfig, Role},
-    key::{Proven, RoundPublished},
+    key::Proven,
     policy::Policy,
     wallet::Tier,
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::confirm_key,
+    builders::{confirm_key, publish_round},
     commands::{open_account, open_house_account},
     genesis::{
         allowlisted, genesis_command, governance_for, link, policy_for, quorum, simulated_signer,
@@ -192,8 +192,7 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
     ledger.approve(proposal, &[ANN, BEN]);
     // Only an MPC key has DKG rounds. Their content is a placeholder.
     for signer in plan.participants.iter().copied().filter(|_| plan.threshold > 1) {
-        let published = RoundPublished { signer, epoch: 1, round: 1, package: Bytes(vec![1, 2]) };
-        ledger.run(Command::PublishRound { key, published });
+        ledger.run(publish_round(LOG, key, signer, 1, 1, Bytes(vec![1, 2])));
     }
     for signer in plan.participants {
         ledger.run(confirm_key(LOG, key, signer, keys.public_key.clone(), Bytes::default()));

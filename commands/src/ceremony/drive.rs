@@ -195,11 +195,14 @@ impl Ceremonies {
     ) -> Result<Option<Vec<PrivateMessage>>, Stop> {
         let NewShares { key, epoch, work } = shares;
         let actor = Actor::Signer(signer);
+        let is_requested = |published: &RoundPublished| {
+            (published.signer, published.epoch, published.round) == (signer, epoch, round)
+        };
         let confirm = match (work, response) {
-            (_, SignerResponse::Stepped { message: package, private_messages }) => {
-                // Some rounds have only private messages.
-                if !package.as_slice().is_empty() {
-                    let published = RoundPublished { signer, epoch, round, package };
+            (_, SignerResponse::CeremonyStepped { published, private_messages })
+                if published.as_ref().is_none_or(is_requested) =>
+            {
+                if let Some(published) = published {
                     self.record(Command::PublishRound { key, published }, actor).await?;
                 }
                 return Ok(Some(private_messages));

@@ -28,8 +28,8 @@ pub use halt::{halt, halt_drill, halt_receipt};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{
-    abstention, backup, build_report, confirmation, drill, epoch_confirmation, offline_session,
-    proof_of_possession, reserve_proof,
+    abstention, backup, build_report, ceremony_round, confirmation, drill, epoch_confirmation,
+    offline_session, proof_of_possession, reserve_proof,
 };
 
 use crate::{

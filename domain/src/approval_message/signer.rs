@@ -7,7 +7,7 @@
 use super::{Message, phrase};
 use crate::{
     Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
-    key::{BackedUp, RecoveryDrilled},
+    key::{BackedUp, RecoveryDrilled, RoundPublished},
     reserves::Epoch,
     signer::{OfflineSessionCompleted, SignerBuild},
 };
@@ -20,6 +20,19 @@ pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> String 
         .line(phrase!("Log: {}", log))
         .line(phrase!("Transfer: {}", transfer))
         .line(phrase!("Signer: {}", signer))
+        .to_string()
+}
+
+/// Returns the message that a participant signs for its broadcast in a key ceremony, refresh or
+/// reshare.
+pub fn ceremony_round(log: LogId, key: KeyId, published: &RoundPublished) -> String {
+    let RoundPublished { signer, epoch, round, package, signature: _ } = published;
+    Message::titled("Strongroom ceremony round, version 1")
+        .and(key_lines(log, key))
+        .line(phrase!("Shares: {}", epoch))
+        .line(phrase!("Round: {}", round))
+        .line(phrase!("Signer: {}", signer))
+        .line(phrase!("Broadcast: SHA-256 {}", Digest::sha256(package.as_slice())))
         .to_string()
 }
 

@@ -65,7 +65,15 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
 }
 
 /// Records a participant's broadcast for one round, unless the participant is quarantined.
+///
+/// The signature authenticates the participants' key exchange. Without it, the server could
+/// substitute its own keys and read every private message.
 pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished) -> DecisionResult {
+    let text = approval_message::ceremony_round(state.governance.in_force()?.log, id, &published);
+    if !signers::has_signed(state, published.signer, &text, &published.signature)? {
+        return ErrorCode::CeremonySignature
+            .refuse(reasons::ceremony_message_unsigned(published.signer));
+    }
     check_trusted(state, [&published.signer])?;
     state.decide_key(id, key::Command::PublishRound(published))
 }

@@ -12,7 +12,7 @@
 use super::{
     ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, EpochAdvanced,
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
-    keygen::publish_round,
+    keygen::{check_size, publish_round},
 };
 use crate::{
     Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMismatch,
@@ -333,6 +333,7 @@ impl ShareChange {
         public_key: &Bytes,
     ) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(confirmed.signer)?;
+        check_size(confirmed.signer, &confirmed.public_package)?;
         let same = |other: &EpochConfirmed| other.public_package == confirmed.public_package;
         if confirmed.public_key != *public_key || !self.confirmed.values().all(same) {
             return ErrorCode::CeremonyDisagreement

@@ -39,8 +39,11 @@ events! {
         pub epoch: u32,
         /// The round number, starting at 1.
         pub round: u16,
-        /// The protocol message, which is opaque to this crate.
+        /// The protocol message, which is opaque to this crate. At most 16 KiB.
         pub package: Bytes,
+        /// The Ed25519 signature of [`crate::approval_message::ceremony_round`] by the signer's
+        /// identity key.
+        pub signature: Bytes,
     }
 
     /// A participant finished the ceremony and confirmed the resulting public key.

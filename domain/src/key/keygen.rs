@@ -6,8 +6,8 @@
 //! confirmed the same public key. The cryptography itself runs in the signers.
 
 use super::{
-    Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_ROUNDS, PossessionStatus,
-    RoundPublished,
+    Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_PACKAGE_BYTES, MAX_ROUNDS,
+    PossessionStatus, RoundPublished,
 };
 use crate::{Bytes, ErrorCode, Refusal, SignerId, reasons};
 use std::collections::BTreeMap;
@@ -42,6 +42,15 @@ impl ActiveKey {
     }
 }
 
+/// Refuses a broadcast or a public key package that exceeds [`MAX_PACKAGE_BYTES`].
+pub(super) fn check_size(signer: SignerId, package: &Bytes) -> Result<(), Refusal> {
+    if package.as_slice().len() > MAX_PACKAGE_BYTES {
+        return ErrorCode::EntrySize
+            .refuse(reasons::ceremony_message_too_large(signer, MAX_PACKAGE_BYTES));
+    }
+    Ok(())
+}
+
 /// Accepts a broadcast, for a ceremony or a change of shares. Round 1 is open from the start; each
 /// later round opens once all participants have published the previous one.
 pub(super) fn publish_round(
@@ -49,6 +58,7 @@ pub(super) fn publish_round(
     participants: usize,
     published: RoundPublished,
 ) -> Result<Vec<KeyEvent>, Refusal> {
+    check_size(published.signer, &published.package)?;
     let message_count = |round| rounds.get(&round).map_or(0, BTreeMap::len);
     let is_due = match published.round.checked_sub(1) {
         Some(0) => true,
@@ -108,6 +118,7 @@ impl Ceremony {
     /// the key.
     pub(super) fn confirm(&self, confirmed: Confirmed) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(confirmed.signer)?;
+        check_size(confirmed.signer, &confirmed.public_package)?;
         self.check_creator_first(confirmed.signer)?;
         let same = |other: &Confirmed| {
             other.public_key == confirmed.public_key

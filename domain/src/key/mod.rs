@@ -36,6 +36,10 @@ mod tests;
 /// bounded because every reader of the log keeps the published messages.
 pub const MAX_ROUNDS: u16 = 8;
 
+/// The size limit for a broadcast or a public key package, which every reader of the log keeps in
+/// memory. The largest honest one is a threshold ECDSA proof of about 5 KiB.
+pub const MAX_PACKAGE_BYTES: usize = 16 * 1024;
+
 /// The state of one key.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Key {

@@ -165,6 +165,7 @@ fn a_round_begins_after_all_have_published_the_one_before() {
         epoch: 1,
         round,
         package: Bytes(vec![byte]),
+        signature: Bytes::default(),
     };
     let publish = |n, round, byte| Command::PublishRound(published(n, round, byte));
     let history = [requested(), approved(), published(1, 1, 7).into()];

@@ -79,6 +79,10 @@ crate::define_reasons! {
         "round {round} of the key ceremony is not open";
     ceremony_message_conflict(signer: SignerId) =
         "signer {signer} has already published a different message for this round";
+    ceremony_message_unsigned(signer: SignerId) =
+        "signer {signer} didn't sign this message for this key, epoch and round";
+    ceremony_message_too_large(signer: SignerId, max_bytes: usize) =
+        "the ceremony message of signer {signer} is larger than {max_bytes} bytes";
     signer_not_in_ceremony(signer: SignerId) =
         "signer {signer} is not a participant in this key ceremony";
     ceremony_epoch_invalid(epoch: u32) =

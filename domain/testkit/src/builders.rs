@@ -9,7 +9,7 @@ use strongroom_domain::{
     Priority, ProposalId, SignerId, Spends, State, Timestamp, TransferId, UserId, WalletId,
     approval_message::{self, Vote},
     governance::{LogRolledBack, Rollback, RollbackSignature},
-    key::{Confirmed, Proven},
+    key::{Confirmed, Proven, RoundPublished},
     proposal_context,
     signer::{BuildReport, SignerBuild},
     transfer::Abstention,
@@ -62,6 +62,22 @@ pub fn confirm_key(
         key,
         confirmed: Confirmed { signer, public_key, public_package, signature },
     }
+}
+
+/// `signer`'s signed broadcast in a key ceremony, refresh or reshare.
+pub fn publish_round(
+    log: LogId,
+    key: KeyId,
+    signer: SignerId,
+    epoch: u32,
+    round: u16,
+    package: Bytes,
+) -> Command {
+    let mut published =
+        RoundPublished { signer, epoch, round, package, signature: Bytes::default() };
+    let text = approval_message::ceremony_round(log, key, &published);
+    published.signature = sign(&key_of(signer.0), &text);
+    Command::PublishRound { key, published }
 }
 
 /// An invalid proof of possession. It lets the key hold funds, but signers refuse to pay to the

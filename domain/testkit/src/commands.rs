@@ -11,7 +11,7 @@ use strongroom_domain::{
     Digest, Intent, KeyId, Network, SignerId, Txid, WalletId,
     account::AccountKind,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
-    key::{CeremonyPlan, Protocol, RoundPublished},
+    key::{CeremonyPlan, Protocol},
     reasons,
     transfer::{self, AttemptAuthorized, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Utxo},
@@ -39,8 +39,7 @@ pub fn token_plan() -> CeremonyPlan {
 /// Publishes `signer`'s placeholder package for the first DKG round.
 pub fn round_one(key: KeyId, signer: SignerId) -> Command {
     let package = Bytes(signer.0.as_bytes().to_vec());
-    let published = RoundPublished { signer, epoch: 1, round: 1, package };
-    Command::PublishRound { key, published }
+    builders::publish_round(LOG, key, signer, 1, 1, package)
 }
 
 /// `participant`'s confirmation of a key, signed with its identity key.

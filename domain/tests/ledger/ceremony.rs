@@ -6,12 +6,15 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, Network, ProposalId, SignerId,
+    Bytes, Command, ErrorCode, LogId, Network, ProposalId, SignerId,
     approval_message::Vote,
-    key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
+    key::{CeremonyPlan, Key, MAX_PACKAGE_BYTES, Protocol, Proven, Quarantined, RoundPublished},
     wallet::Tier,
 };
-use strongroom_domain_testkit::names::any_failure;
+use strongroom_domain_testkit::{
+    builders::{confirm_key, publish_round},
+    names::any_failure,
+};
 use uuid::Uuid;
 
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x90));
@@ -90,12 +93,52 @@ fn only_participants_publish_one_package_each_in_a_round() {
     ledger.refused(round_one(FROST_KEY, signer(4)), ErrorCode::SignerState);
     ledger.execute(round_one(FROST_KEY, signer(1))).unwrap();
     assert_eq!(ledger.execute(round_one(FROST_KEY, signer(1))), Ok(vec![]));
-    let Command::PublishRound { key, mut published } = round_one(FROST_KEY, signer(1)) else {
-        unreachable!()
-    };
     // A different package for the same round is equivocation.
-    published.package = Bytes(vec![9]);
-    ledger.refused(Command::PublishRound { key, published }, ErrorCode::CeremonyDisagreement);
+    ledger.refused(publish(1, 1), ErrorCode::CeremonyDisagreement);
+}
+
+#[test]
+fn the_server_cannot_forge_or_move_a_broadcast() {
+    let mut ledger = approved();
+    let signed = |log, key, n, epoch, round, byte| {
+        let command = publish_round(log, key, signer(n), epoch, round, Bytes(vec![byte]));
+        let Command::PublishRound { published, .. } = command else { unreachable!() };
+        published
+    };
+    let genuine = signed(LOG, FROST_KEY, 1, 1, 1, 7);
+    for other in [
+        signed(LogId(Uuid::nil()), FROST_KEY, 1, 1, 1, 7),
+        signed(LOG, TOKEN_KEY, 1, 1, 1, 7),
+        signed(LOG, FROST_KEY, 2, 1, 1, 7),
+        signed(LOG, FROST_KEY, 1, 2, 1, 7),
+        signed(LOG, FROST_KEY, 1, 1, 2, 7),
+        signed(LOG, FROST_KEY, 1, 1, 1, 8),
+    ] {
+        let published = RoundPublished { signature: other.signature, ..genuine.clone() };
+        ledger.refused(
+            Command::PublishRound { key: FROST_KEY, published },
+            ErrorCode::CeremonySignature,
+        );
+    }
+    ledger.run(Command::PublishRound { key: FROST_KEY, published: genuine });
+}
+
+#[test]
+fn a_participant_cannot_log_an_oversized_package() {
+    let mut ledger = approved();
+    let commands = |size| {
+        let package = Bytes(vec![7; size]);
+        [
+            publish_round(LOG, FROST_KEY, signer(1), 1, 1, package.clone()),
+            confirm_key(LOG, FROST_KEY, signer(1), Bytes(vec![2; 33]), package),
+        ]
+    };
+    for command in commands(MAX_PACKAGE_BYTES + 1) {
+        ledger.refused(command, ErrorCode::EntrySize);
+    }
+    for command in commands(MAX_PACKAGE_BYTES) {
+        ledger.run(command);
+    }
 }
 
 #[test]
@@ -223,8 +266,7 @@ pub(crate) fn proven() -> TestLedger {
 /// Publishes signer `n`'s package for `round`.
 fn publish(n: u8, round: u16) -> Command {
     let package = Bytes(vec![n, u8::try_from(round).unwrap()]);
-    let published = RoundPublished { signer: signer(n), epoch: 1, round, package };
-    Command::PublishRound { key: FROST_KEY, published }
+    publish_round(LOG, FROST_KEY, signer(n), 1, round, package)
 }
 
 #[test]

@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId, approval_message,
     governance::{Enrollment, SignerChange},
-    key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
+    key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
 };
-use strongroom_domain_testkit::names::any_failure;
+use strongroom_domain_testkit::{builders::publish_round, names::any_failure};
 use uuid::Uuid;
 
 /// A refresh: new shares for the same participants.
@@ -55,8 +55,7 @@ fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
 /// Publishes a participant's placeholder package for one round of a key change.
 fn published(participant: SignerId, epoch: u32, round: u16) -> Command {
     let package = Bytes(vec![u8::try_from(round).unwrap(); 3]);
-    let published = RoundPublished { signer: participant, epoch, round, package };
-    Command::PublishRound { key: FROST_KEY, published }
+    publish_round(LOG, FROST_KEY, participant, epoch, round, package)
 }
 
 /// A participant's signed confirmation of an epoch. Confirmations agree if they have the same

@@ -4,7 +4,7 @@
 
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
-use strongroom_domain::key::{KeyChange, RoundPublished};
+use strongroom_domain::key::KeyChange;
 use strongroom_domain::protocol::{
     PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse,
 };
@@ -79,8 +79,6 @@ impl Cluster {
         let (SessionPurpose::Ceremony { key } | SessionPurpose::Change { key, .. }) = work else {
             panic!()
         };
-        // The shares of a new key have epoch 1.
-        let epoch = if let SessionPurpose::Change { epoch, .. } = work { epoch } else { 1 };
         let mut previous_private_messages: Vec<PrivateMessage> = Vec::new();
         for round in 1.. {
             let request = |signer| {
@@ -101,12 +99,14 @@ impl Cluster {
             let mut private_messages = Vec::new();
             let mut published = false;
             let mut ended = 0;
-            for (signer, response) in self.ids.clone().into_iter().zip(self.request(requests)) {
+            for response in self.request(requests) {
                 match response {
-                    SignerResponse::Stepped { message: package, private_messages: sealed } => {
+                    SignerResponse::CeremonyStepped {
+                        published: broadcast,
+                        private_messages: sealed,
+                    } => {
                         private_messages.extend(sealed);
-                        if !package.as_slice().is_empty() {
-                            let broadcast = RoundPublished { signer, epoch, round, package };
+                        if let Some(broadcast) = broadcast {
                             self.ledger.run(Command::PublishRound { key, published: broadcast });
                             published = true;
                         }

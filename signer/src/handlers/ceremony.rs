@@ -7,7 +7,7 @@
 
 use strongroom_domain::{
     Bytes, ErrorCode, KeyId, SignerId, approval_message,
-    key::{Ceremony, Confirmed, Key},
+    key::{Ceremony, Confirmed, Key, RoundPublished},
     protocol::SignerResponse,
     reasons,
 };
@@ -42,6 +42,22 @@ impl Signer {
         // how many must be malicious to fork the log. It determines the cosignatures required.
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         Ok((ceremony.clone(), ceremony.plan.index_of(self.id).ok_or_else(not_a_participant)?))
+    }
+
+    /// Signs this signer's broadcast for one round, for the server to record.
+    pub(super) fn sign_broadcast(
+        &self,
+        key: KeyId,
+        epoch: u32,
+        round: u16,
+        package: Vec<u8>,
+    ) -> Result<RoundPublished, SignerRequestError> {
+        let log = self.follower().verified()?.state().governance.in_force()?.log;
+        let package = Bytes(package);
+        let unsigned =
+            RoundPublished { signer: self.id, epoch, round, package, signature: Bytes::default() };
+        let text = approval_message::ceremony_round(log, key, &unsigned);
+        Ok(RoundPublished { signature: self.identity.sign_text(&text), ..unsigned })
     }
 
     /// Returns this signer's signed confirmation of the generated key, for the server to record.

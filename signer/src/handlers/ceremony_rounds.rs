@@ -53,8 +53,8 @@ pub(super) struct Ceremonies {
 struct RunningCeremony {
     /// The round that is waiting for messages. `None` before the start and after the end.
     round: Option<Box<dyn Round>>,
-    /// This signer's broadcast and private messages for each round so far.
-    sent: Vec<(Bytes, Vec<PrivateMessage>)>,
+    /// This signer's response in each round so far.
+    sent: Vec<SignerResponse>,
     /// The new share, kept here after a failed attempt to write it to disk.
     unstored: Option<Arc<dyn KeyShare>>,
 }
@@ -195,11 +195,8 @@ impl Signer {
         let sent = index.and_then(|index| ceremony.sent.get(index));
         // Replay the earlier response: other participants may already have those messages, and
         // fresh ones wouldn't match.
-        if let Some((message, private_messages)) = sent.cloned() {
-            return Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped {
-                message,
-                private_messages,
-            })));
+        if let Some(response) = sent.cloned() {
+            return Ok(CeremonyProgress::Sent(Box::new(response)));
         }
         // The share may already be on disk if the confirmation was lost.
         if let Some(share) = self.stored_share(task)? {
@@ -233,13 +230,14 @@ impl Signer {
                 let session = task.session(round);
                 let context = SessionContext { session: &session, ..task.context() };
                 let private_messages = self.encrypt_messages(&context, round, &private_messages)?;
-                let message = Bytes(broadcast);
+                let ShareName { key, epoch, .. } = task.share_name;
+                let published = (!broadcast.is_empty())
+                    .then(|| self.sign_broadcast(KeyId(key), epoch, round, broadcast))
+                    .transpose()?;
+                let response = SignerResponse::CeremonyStepped { published, private_messages };
                 ceremony.round = Some(next);
-                ceremony.sent.push((message.clone(), private_messages.clone()));
-                Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped {
-                    message,
-                    private_messages,
-                })))
+                ceremony.sent.push(response.clone());
+                Ok(CeremonyProgress::Sent(Box::new(response)))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
             RoundOutcome::PartialSignatures(_) => Err(corrupt(reasons::mpc_outcome_unexpected())),
@@ -369,8 +367,8 @@ pub(super) enum CeremonyProgress {
 
 /// Converts a ceremony error.
 ///
-/// Every message is either encrypted or in the log, so a culprit can be named. It isn't banned,
-/// though, because broadcasts are unsigned and the server could have forged one.
+/// Every message is authenticated, so a culprit can be named. It isn't banned, though, because after
+/// a log rollback the server could replay a broadcast from an earlier run of the same epoch.
 pub(super) fn ceremony_error(
     error: &RoundError,
     context: &SessionContext<'_>,

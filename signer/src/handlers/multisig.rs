@@ -84,10 +84,9 @@ impl Signer {
         match round {
             1 => {
                 self.require_encryption()?;
-                let message = Bytes(
-                    self.own_expression(&ceremony.plan, script_type)?.to_string().into_bytes(),
-                );
-                Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
+                let expression = self.own_expression(&ceremony.plan, script_type)?.to_string();
+                let published = Some(self.sign_broadcast(key, SEED_EPOCH, 1, expression.into())?);
+                Ok(SignerResponse::CeremonyStepped { published, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, script_type, &ceremony),
             _ => refuse(ErrorCode::SignerProtocol, reasons::signer_round_unknown(protocol, round)),

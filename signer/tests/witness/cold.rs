@@ -21,10 +21,7 @@ use strongroom_domain::{
     AccountId, Address, Amount, Bytes, ClientId, Command, DepositId, Intent, KeyId, Network,
     ProposalId, SignerId, Spends, TransferId, WalletId, approval_message,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
-    key::{
-        CeremonyPlan, Confirmed, Cosigner as Device, CosignerProven, Protocol, Proven,
-        RoundPublished,
-    },
+    key::{CeremonyPlan, Confirmed, Cosigner as Device, CosignerProven, Protocol, Proven},
     policy::Policy,
     protocol::SignerResponse,
     transfer::AttemptAuthorized,
@@ -32,7 +29,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::{confirm_key, withdrawal_intent},
+    builders::{confirm_key, publish_round, withdrawal_intent},
     commands::open_account,
     genesis::{allowlisted, policy_for},
     names::{ANN, BEN, INITIATOR, LOG, LTC, label, signer},
@@ -89,13 +86,12 @@ pub(crate) fn request(ledger: &mut TestLedger, me: SignerId) -> KeyId {
 /// signer's.
 pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response: &SignerResponse) {
     match response.clone() {
-        SignerResponse::Stepped { message, .. } => {
+        SignerResponse::CeremonyStepped { published: Some(published), .. } => {
             let [other, _] = others();
             let theirs = Bytes(expression(&other).into_bytes());
-            for (signer, package) in [(me, message), (signer(OTHER), theirs)] {
-                let published = RoundPublished { signer, epoch: 1, round: 1, package };
-                ledger.run(Command::PublishRound { key, published });
-            }
+            assert_eq!(published.signer, me);
+            ledger.run(Command::PublishRound { key, published });
+            ledger.run(publish_round(LOG, key, signer(OTHER), 1, 1, theirs));
         }
         SignerResponse::Confirmed { confirmed } => {
             let Confirmed { public_key, public_package, .. } = confirmed.clone();

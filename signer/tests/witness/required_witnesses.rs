@@ -92,7 +92,7 @@ fn a_higher_threshold_needs_more_witnesses() {
     let checkpoint = format!("{}{own}", home.ledger.witnessed_by(1));
     send_request(&signer, &SignerRequest::Checkpoint { checkpoint });
     let response = send_request(&signer, &request);
-    assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
+    assert!(matches!(response, SignerResponse::CeremonyStepped { .. }), "{response:?}");
 }
 
 /// With an old checkpoint, a compromised server could hide later entries such as a freeze. The

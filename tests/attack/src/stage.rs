@@ -18,7 +18,7 @@ use strongroom_domain::{
     account::AccountKind,
     approval_message,
     governance::{Enrollment, Role, ServiceAccount, User, UserChange},
-    key::{CeremonyPlan, Protocol, Proven, RoundPublished},
+    key::{CeremonyPlan, Protocol, Proven},
     policy::{
         Allowlist, Approvals, Cleared, Delay, Destination, GasStation, LimitPer, Policy,
         PolicyRule, Requirement, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
@@ -618,15 +618,9 @@ impl Heist {
             post = RoundPost::default();
             for (index, request) in requests.iter().enumerate() {
                 match self.ask(index, request) {
-                    SignerResponse::Stepped { message: package, private_messages } => {
+                    SignerResponse::CeremonyStepped { published, private_messages } => {
                         post.private_messages.extend(private_messages);
-                        let published = RoundPublished {
-                            signer: self.cast.signers[index],
-                            epoch: 1,
-                            round,
-                            package,
-                        };
-                        if !published.package.0.is_empty() {
+                        if let Some(published) = published {
                             self.submit(Command::PublishRound { key, published });
                         }
                     }

@@ -18,15 +18,21 @@ use std::{
     },
 };
 use strongroom_commands::{Bus, CommandError, LogClock, Request, bus::Snapshot};
-use strongroom_commands_testkit::BusExt;
+use strongroom_commands_testkit::{BusExt, withdrawal_policy};
 use strongroom_domain::{
-    Actor, Bytes, Command, ProposalId, Refusal, Timestamp,
-    approval_message::Vote,
-    key::{Protocol, RoundPublished},
+    Actor, Bytes, Command, Network, ProposalId, Refusal, Timestamp,
+    approval_message::{Vote, offline_session},
+    governance::SignerConnectivity,
+    key::Protocol,
+    protocol::{SignerRequest, SignerResponse},
     reasons,
-    signer::Reachability,
+    signer::{OfflineSessionCompleted, Reachability},
 };
-use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, clock, signer};
+use strongroom_domain_testkit::{
+    builders::signer_build,
+    genesis::simulated_signer,
+    names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, clock, key_of, label, sign, signer, transfer},
+};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, PAGE_LIMIT, Position, ReadLog, Record,
     SqliteLog, backend::SplitLog,
@@ -176,14 +182,27 @@ async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
 /// After the refusal, the bus continues.
 #[tokio::test]
 async fn a_command_too_large_for_an_entry_is_refused() {
-    let (bus, wallet) = funded(memory(), 1000).await;
-    let key = bus.approve_key(Protocol::FrostSecp256k1Tr, vec![signer(1), signer(2)]).await;
-    let package = Bytes(vec![7; 1024 * 1024]);
-    let published = RoundPublished { signer: signer(1), epoch: 1, round: 1, package };
-    let too_large = Command::PublishRound { key, published };
-    let refused = bus.try_run(too_large).await.unwrap_err();
+    let bus = Bus::open(memory(), clock).await.unwrap();
+    let mut signers = [1, 2, 3].map(simulated_signer);
+    signers[2].link = SignerConnectivity::Offline;
+    bus.initialize_with(signers.into(), withdrawal_policy(&[Network::LITECOIN_REGTEST])).await;
+    let request = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
+    let signatures = vec![Bytes(vec![7; 1024 * 1024])];
+    let mut session = OfflineSessionCompleted {
+        signer: signer(3),
+        number: 1,
+        head: bus.read(|state| state.head),
+        at: bus.now(),
+        custodians: KEY_CUSTODIANS.into(),
+        seal: label("004417"),
+        running: signer_build(),
+        responses: vec![(request, SignerResponse::Signatures { signatures })],
+        signature: Bytes::default(),
+    };
+    session.signature = sign(&key_of(signer(3).0), &offline_session(bus.log_id(), &session));
+    let refused = bus.try_run(Command::RecordOfflineSession(session)).await.unwrap_err();
     assert_eq!(refused_by(&refused), "entry_size");
-    bus.execute(withdrawal(&wallet, 500)).await.unwrap();
+    bus.approve_key(Protocol::FrostSecp256k1Tr, vec![signer(1), signer(2)]).await;
     assert_replays(&bus).await;
 }
 

@@ -69,7 +69,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
         assert_response("key-round-two-before-round-one", &response);
         cluster.pays(&wallet);
-        assert!(matches!(cluster.starts(0, early), SignerResponse::Stepped { .. }));
+        assert!(matches!(cluster.starts(0, early), SignerResponse::CeremonyStepped { .. }));
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
         assert_response("key-round-two-before-all-published", &response);
         cluster.pays(&wallet);
@@ -127,10 +127,12 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let (mut messages, _) =
             cluster.round(&PARTICIPANTS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
-        let SignerResponse::Stepped { message: other, .. } = cluster.starts(0, spare) else {
+        let SignerResponse::CeremonyStepped { published: Some(other), .. } =
+            cluster.starts(0, spare)
+        else {
             panic!()
         };
-        messages.broadcasts[0].message = other;
+        messages.broadcasts[0].message = other.package;
         cluster.publish(forged, 1, &messages);
         let response = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
         assert_response("key-round-one-that-is-not-its-own", &response);

@@ -12,6 +12,7 @@ use strongroom_domain::{
     transfer::AttemptSigned,
 };
 use strongroom_domain_testkit::{TestLedger, builders::log_id};
+use strongroom_signer::identity::Identity;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, ledger_for};
 use strongroom_transport::TlsKey;
 use tempfile::TempDir;
@@ -74,6 +75,11 @@ impl Cluster {
             return self.offline.enrollment.id;
         }
         self.signers[signer].enrollment.id
+    }
+
+    /// The keys of a signer whose host is compromised.
+    pub(super) fn stolen_identity(&self, signer: usize) -> &Identity {
+        if signer == OFFLINE { &self.offline.identity } else { &self.signers[signer].identity }
     }
 
     /// The index of this signer.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use strongroom_domain::key::{
-    BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled, RoundPublished,
+    BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled,
 };
 use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, UserId};
@@ -182,16 +182,9 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
             let request =
                 SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
             match cluster.reader(signer).ask(&request) {
-                SignerResponse::Stepped { message, private_messages } => {
+                SignerResponse::CeremonyStepped { published: broadcast, private_messages } => {
                     next.extend(private_messages);
-                    if !message.as_slice().is_empty() {
-                        published.push(RoundPublished {
-                            signer: id,
-                            epoch,
-                            round,
-                            package: message,
-                        });
-                    }
+                    published.extend(broadcast);
                 }
                 SignerResponse::EpochConfirmed { confirmed: confirmation } => {
                     confirmed.push(confirmation);

@@ -11,11 +11,12 @@ use strongroom_domain_testkit::{
     names::{KEY_CUSTODIANS, label},
 };
 use strongroom_keystore::KeyStores;
-use strongroom_sandbox::custodian::console;
+use strongroom_sandbox::custodian::{console, quick_key};
 use strongroom_sandbox::deployment::Hsm;
 use strongroom_signer::airgap::medium::{MediumError, read};
 use strongroom_signer::airgap::screen::Screen;
 use strongroom_signer::handlers::{OfflineSessionError, SessionAttendees, Signer};
+use strongroom_signer::identity::Identity;
 use strongroom_signer_testkit::LedgerExt as _;
 use tempfile::TempDir;
 
@@ -47,6 +48,7 @@ pub(super) struct OfflineHost {
     directory: TempDir,
     stores: KeyStores,
     pub(super) enrollment: Enrollment,
+    pub(super) identity: Identity,
 }
 
 /// The signer during an offline signing session.
@@ -63,7 +65,8 @@ impl OfflineHost {
         };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
         let stores = KeyStores::open(directory.path(), settings.as_ref(), None).unwrap();
-        Self { directory, stores, enrollment }
+        let (identity, _) = Identity::open_under(directory.path(), &quick_key()).unwrap();
+        Self { directory, stores, enrollment, identity }
     }
 
     pub(super) fn unlock(&self, ledger: &TestLedger) -> Unlocked {

@@ -9,8 +9,8 @@ use strongroom_domain::key::{Protocol, RoundPublished};
 use strongroom_domain::protocol::{
     PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse,
 };
-use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
-use strongroom_domain_testkit::names::clock;
+use strongroom_domain::{Bytes, Command, KeyId, Network, SignerId, TransferId, approval_message};
+use strongroom_domain_testkit::{builders::log_id, names::clock};
 use strongroom_signer_testkit::TestWallet;
 
 use super::catalog::assert_response;
@@ -35,6 +35,29 @@ const MAX_ROUNDS: u16 = 8;
 pub(super) struct ProtocolMessages {
     pub(super) broadcasts: Vec<SignerBroadcast>,
     pub(super) private_messages: Vec<PrivateMessage>,
+}
+
+impl ProtocolMessages {
+    /// Adds the messages of a signer's response. Returns any other kind of response.
+    pub(super) fn add(
+        &mut self,
+        signer: SignerId,
+        response: SignerResponse,
+    ) -> Option<SignerResponse> {
+        let (message, private_messages) = match response {
+            SignerResponse::Stepped { message, private_messages } => (message, private_messages),
+            SignerResponse::CeremonyStepped { published, private_messages } => {
+                (published.map(|published| published.package).unwrap_or_default(), private_messages)
+            }
+            other => return Some(other),
+        };
+        // Empty messages aren't sent to the others.
+        if !message.as_slice().is_empty() {
+            self.broadcasts.push(SignerBroadcast { signer, message });
+        }
+        self.private_messages.extend(private_messages);
+        None
+    }
 }
 
 /// A new session name.
@@ -98,22 +121,23 @@ impl Cluster {
         let mut others = Vec::new();
         for signer in who.iter().copied() {
             let mut link = self.reader(signer);
-            match step(&mut link, work, session, round, self.messages_for(signer, before)) {
-                SignerResponse::Stepped { message, private_messages } => {
-                    after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
-                    after.private_messages.extend(private_messages);
-                }
-                other => others.push((signer, other)),
-            }
+            let response = step(&mut link, work, session, round, self.messages_for(signer, before));
+            others.extend(after.add(self.id(signer), response).map(|other| (signer, other)));
         }
-        // Empty messages aren't sent to the others.
-        after.broadcasts.retain(|broadcasts| !broadcasts.message.as_slice().is_empty());
         (after, others)
     }
 
+    /// Records a round's broadcasts. It signs them with their senders' identity keys, so that a
+    /// test can alter them as an attacker with such a key could.
     pub(super) fn publish(&mut self, key: KeyId, round: u16, messages: &ProtocolMessages) {
-        for SignerBroadcast { signer, message } in messages.broadcasts.clone() {
-            let published = RoundPublished { signer, epoch: 1, round, package: message };
+        let epoch =
+            self.ledger.state.keys[&key].existing().map_or(1, |active| active.last_epoch_allocated);
+        for SignerBroadcast { signer, message: package } in messages.broadcasts.clone() {
+            let mut published =
+                RoundPublished { signer, epoch, round, package, signature: Bytes::default() };
+            let text =
+                approval_message::ceremony_round(log_id(&self.ledger.state), key, &published);
+            published.signature = self.stolen_identity(self.index(signer)).sign_text(&text);
             self.ledger.run(Command::PublishRound { key, published });
         }
     }

@@ -71,7 +71,7 @@ pub(super) struct ConnectedSigner {
     number: usize,
     pub(super) data: PathBuf,
     pub(super) enrollment: governance::Enrollment,
-    identity: Arc<Identity>,
+    pub(super) identity: Arc<Identity>,
     host: Host,
 }
 

@@ -2,7 +2,7 @@
 //! public key stays the same, and the current shares sign a withdrawal. A *strike* specifies which
 //! participant is killed, in which round, and at which moment.
 
-use strongroom_domain::key::{Joining, KeyChange, Protocol, RoundPublished};
+use strongroom_domain::key::{Joining, KeyChange, Protocol};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, SignerId};
 use strongroom_domain::{
     Refusal,
@@ -60,12 +60,7 @@ impl Cluster {
             let session_round = SessionRound { work, session: &none, round, before: &before };
             let ended = self.struck_round(&PARTICIPANTS, &session_round, strike);
             let (messages, others) = ended?;
-            for broadcasts in messages.broadcasts.clone() {
-                let signer = broadcasts.signer;
-                let package = broadcasts.message;
-                let published = RoundPublished { signer, epoch, round, package };
-                self.ledger.run(Command::PublishRound { key, published });
-            }
+            self.publish(key, round, &messages);
             for (_, response) in others {
                 let SignerResponse::EpochConfirmed { confirmed } = response else {
                     panic!("{response:?}")

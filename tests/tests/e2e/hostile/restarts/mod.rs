@@ -13,7 +13,7 @@ use std::time::Duration;
 use strongroom_domain::Bytes;
 use strongroom_domain::{
     Refusal,
-    protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::repetitions::is_exhaustive;
 
@@ -169,16 +169,12 @@ impl Cluster {
                 private_messages,
             };
             let here = strike.filter(|strike| strike.victim == place && strike.round == round);
-            match self.ask_struck(signer, &request, here.map(|strike| strike.moment)) {
-                SignerResponse::Stepped { message, private_messages } => {
-                    after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
-                    after.private_messages.extend(private_messages);
-                }
-                SignerResponse::Refused(refusal) => return Err(refusal),
-                other => others.push((signer, other)),
+            let response = self.ask_struck(signer, &request, here.map(|strike| strike.moment));
+            match after.add(self.id(signer), response) {
+                Some(SignerResponse::Refused(refusal)) => return Err(refusal),
+                other => others.extend(other.map(|other| (signer, other))),
             }
         }
-        after.broadcasts.retain(|broadcasts| !broadcasts.message.as_slice().is_empty());
         Ok((after, others))
     }
 }

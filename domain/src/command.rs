@@ -116,6 +116,8 @@ pub enum Command {
     /// Records a key's proof of possession, which shows that it can sign, and creates the wallet
     /// that was requested with the key, if any. The caller has verified the signatures.
     ProveKey { key: KeyId, proven: Proven },
+    /// Restarts an approved DKG after a participant has lost its protocol state.
+    RetryCeremony { key: KeyId, reason: Reason },
     /// Ends a ceremony that failed to produce a key.
     FailCeremony { key: KeyId, reason: Reason },
 
@@ -395,6 +397,7 @@ impl Command {
     /// are limited when the session is parsed instead.
     pub const fn reason_mut(&mut self) -> Option<&mut Reason> {
         if let Self::FailCeremony { reason, .. }
+        | Self::RetryCeremony { reason, .. }
         | Self::RetryKeyChange { reason, .. }
         | Self::FailKeyChange { reason, .. }
         | Self::QuarantineKey { quarantined: Quarantined { reason, .. }, .. }

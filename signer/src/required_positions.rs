@@ -32,7 +32,7 @@ pub struct RequiredPositions {
     /// Per key: the entry that activated its current shares or ended its quarantine. A new proof of
     /// possession depends on it.
     proofs: BTreeMap<KeyId, u64>,
-    /// Per key that ever had a share change: the latest entry that started or ended one.
+    /// Per key: the latest entry that started or ended a share change, or retried its DKG.
     shares: BTreeMap<KeyId, u64>,
     /// Per key: its latest proof of possession, if that is valid.
     proven: BTreeMap<KeyId, u64>,
@@ -146,16 +146,19 @@ impl RequiredPositions {
         if let KeyEvent::ChangeRequested(_)
         | KeyEvent::ChangeApproved(_)
         | KeyEvent::ChangeRetried(_)
+        | KeyEvent::CeremonyRetried(_)
         | KeyEvent::EpochAdvanced(_)
         | KeyEvent::ChangeFailed(_) = event
         {
             self.shares.insert(id, position);
         }
         match event {
-            KeyEvent::CeremonyRequested(_) | KeyEvent::CeremonyApproved(_) => {
+            KeyEvent::CeremonyRequested(_)
+            | KeyEvent::CeremonyApproved(_)
+            | KeyEvent::CeremonyRetried(_) => {
                 self.ceremonies.insert(id, Ceremony { begun: position, dealt: position });
             }
-            KeyEvent::RoundPublished(published) if published.epoch > 1 => {
+            KeyEvent::RoundPublished(_) if self.changes.contains_key(&id) => {
                 self.changes.entry(id).or_default().dealt = position;
             }
             KeyEvent::RoundPublished(_) => {

@@ -5,7 +5,7 @@
 //! new epoch. If a participant is unresponsive for too long, the change fails. Signing then
 //! continues with the old shares, and users can request a reshare that drops the participant.
 
-use super::{Ceremonies, drive::NewShares, next::Stop};
+use super::{Ceremonies, MAX_TRIES, drive::NewShares, next::Stop};
 use crate::{
     reasons,
     worker::{Next, StepError},
@@ -17,9 +17,6 @@ use strongroom_domain::{
     protocol::SessionPurpose,
 };
 use tokio::time::Instant;
-
-/// How many times a change is retried, each time under a new epoch, before it fails.
-const MAX_TRIES: u32 = 20;
 
 /// How long users have to restore a share from its backup.
 const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);

@@ -6,8 +6,9 @@
 //! signers return the same responses.
 
 use super::{
-    Ceremonies, Step,
+    Ceremonies, MAX_TRIES, Step,
     next::{Stop, by_receiver, more_severe, stop_after_response},
+    step,
 };
 use crate::{
     CommandError, Request, reasons,
@@ -18,7 +19,7 @@ use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Actor, Bytes, Command, ErrorCode, KeyId, Reason, Refusal, SignerId,
-    key::{Key, MAX_ROUNDS, RoundPublished},
+    key::{Key, KeyScheme, MAX_ROUNDS, RoundPublished},
     protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse},
     reason::{IntoReasonParam as _, ReasonParam},
 };
@@ -36,17 +37,26 @@ pub(super) struct NewShares {
 
 impl Ceremonies {
     /// Runs the next step of a key generation ceremony.
-    pub(super) async fn generate_key(&self, key: KeyId, step: Step) -> Result<Next, StepError> {
-        let (result, signers) = match step {
+    pub(super) async fn generate_key(&self, key: KeyId, state: &Key) -> Result<Next, StepError> {
+        let Key::Ceremony(ceremony) = state else { return Ok(Next::Done) };
+        let epoch = ceremony.epoch;
+        let can_retry =
+            ceremony.plan.protocol.scheme() == KeyScheme::Threshold && epoch <= MAX_TRIES;
+        let (result, signers) = match step(state) {
             Step::Over => return Ok(Next::Done),
             Step::Alone(signer) => (self.run_alone(key, signer).await, vec![signer]),
             Step::Rounds(signers) => {
-                let shares = NewShares { key, epoch: 1, work: SessionPurpose::Ceremony { key } };
+                let shares = NewShares { key, epoch, work: SessionPurpose::Ceremony { key } };
                 (self.rounds(shares, &signers).await, signers)
             }
         };
         let result = match result {
-            // A restarted signer has lost its secrets, and without them the ceremony can't finish.
+            // A restarted signer has lost its secrets, and without them this run can't finish.
+            Err(Stop::Restart(reason)) if can_retry => {
+                tracing::warn!(%key, epoch, %reason, "retrying a key ceremony");
+                let retry = Command::RetryCeremony { key, reason: reason.clone() };
+                self.record(retry, Actor::Worker).await.and(Err(Stop::wait(reason)))
+            }
             Err(Stop::Restart(reason) | Stop::Fail { reason, culprit: None }) => {
                 self.fail(key, reason).await
             }

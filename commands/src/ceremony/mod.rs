@@ -3,9 +3,8 @@
 //! key.
 //!
 //! The log is the broadcast channel, which guarantees that all participants see the same
-//! broadcasts. A participant that restarts loses its protocol state, so the ceremony fails and
-//! users can request a new one. The server waits for an unreachable participant until the approval
-//! expires.
+//! broadcasts. A participant that restarts loses its protocol state, so the server retries the
+//! ceremony under a new epoch. It waits for an unreachable participant until the approval expires.
 
 mod change;
 mod drive;
@@ -24,6 +23,10 @@ use strongroom_domain::{
     KeyId, Stream,
     key::{Key, ShareChange},
 };
+
+/// How many times a DKG, refresh or reshare is retried, each time under a new epoch, before it
+/// fails.
+const MAX_TRIES: u32 = 20;
 
 /// The job that runs key ceremonies. Its items are the keys that are being generated, refreshed or
 /// reshared.
@@ -78,7 +81,7 @@ impl Job for Ceremonies {
         if let Some(change) = change(&state) {
             return self.change_shares(*key, change, tries).await;
         }
-        self.generate_key(*key, step(&state)).await
+        self.generate_key(*key, &state).await
     }
 }
 

@@ -1,8 +1,8 @@
 //! Decides what comes next in a ceremony, based on the state and the signers' responses.
 //!
 //! The server waits out transient problems, such as a lagging signer. If a restarted signer has
-//! lost its protocol state, a refresh or reshare starts over, whereas the ceremony for a new key
-//! fails. Any other unexpected response fails both.
+//! lost its protocol state, a DKG, refresh or reshare starts over. Any other unexpected response
+//! fails it.
 
 use crate::{reasons, signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;

@@ -40,12 +40,14 @@ pub fn ceremony_round(log: LogId, key: KeyId, published: &RoundPublished) -> Str
 pub fn confirmation(
     log: LogId,
     key: KeyId,
+    epoch: u32,
     signer: SignerId,
     public_key: &Bytes,
     public_package: &Bytes,
 ) -> String {
     Message::titled("Strongroom key confirmation, version 1")
         .and(key_lines(log, key))
+        .line(phrase!("Shares: {}", epoch))
         .line(phrase!("Signer: {}", signer))
         .and(public_lines(public_key, public_package))
         .to_string()

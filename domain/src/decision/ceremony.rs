@@ -83,10 +83,18 @@ pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished)
 fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let Confirmed { signer, public_key, public_package, signature } = confirmed;
-    let text =
-        approval_message::confirmation(governance.log, id, *signer, public_key, public_package);
     let key = state.key(id);
-    let Some(plan) = key.plan() else { return key.wrong_state() };
+    let Key::Ceremony(key::Ceremony { plan, epoch, .. }) = key else { return key.wrong_state() };
+    // The epoch keeps the server from activating the key of an abandoned run, whose shares signers
+    // destroy.
+    let text = approval_message::confirmation(
+        governance.log,
+        id,
+        *epoch,
+        *signer,
+        public_key,
+        public_package,
+    );
     if !plan.protocol.is_public_key(public_key)
         || !signers::has_signed(state, *signer, &text, signature)?
     {

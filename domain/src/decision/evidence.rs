@@ -129,6 +129,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::ConfirmKey { .. }
         | C::ProveCosigner { .. }
         | C::ProveKey { .. }
+        | C::RetryCeremony { .. }
         | C::FailCeremony { .. }
         | C::RequestKeyChange { .. }
         | C::ConfirmEpoch { .. }

@@ -235,6 +235,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::CancelProposal { proposal, user } => proposal::cancel(state, proposal, user),
         C::ExpireProposal { proposal } => proposal::expire(state, proposal, now),
         C::ConfirmKey { key, confirmed } => ceremony::confirm(state, key, confirmed),
+        C::RetryCeremony { key, reason } => state.decide_key(key, key::Command::Retry { reason }),
         C::FailCeremony { key, reason } => ceremony::fail(state, key, &reason),
         C::QuarantineKey { key, quarantined } => {
             state.decide_key(key, key::Command::Quarantine(quarantined))

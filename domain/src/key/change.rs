@@ -11,7 +11,7 @@
 
 use super::{
     ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, EpochAdvanced,
-    EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
+    EpochConfirmed, KeyChange, KeyEvent, KeyScheme, MAX_RETRIES, Protocol, RoundPublished,
     keygen::{check_size, publish_round},
 };
 use crate::{
@@ -23,9 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The same limit as for a new key.
 const MAX_PARTICIPANTS: usize = 10;
-/// The maximum number of retries per change. An honest server gives up sooner, but a malicious one
-/// could continue, and every signer looks up the shares of every retry.
-const MAX_RETRIES: u32 = 100;
 
 /// A refresh or reshare that is awaiting approval or in progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -40,6 +40,11 @@ pub enum Command {
     /// Binds a key that has proven possession to a wallet. The caller has checked that this is the
     /// key's first wallet, or an approved sibling.
     Assign(Assigned),
+    /// Restarts an approved DKG under a new epoch.
+    Retry {
+        /// Why the previous run failed.
+        reason: Reason,
+    },
     /// Abandons a key that is awaiting approval or being generated.
     Fail {
         /// Why the ceremony failed or never started.

@@ -1,8 +1,8 @@
 //! The events of the [`Key`](super::Key) aggregate, and the plans that they contain.
 //!
 //! A *ceremony* generates a key; for an MPC key it is a DKG. Its *participants* are the signers
-//! that will hold the key. An *epoch* numbers one generation of shares: the ceremony produces epoch
-//! 1, and each refresh or reshare (a *change*) a higher one.
+//! that will hold the key. An *epoch* numbers one generation of shares: the ceremony starts with
+//! epoch 1, and each retry, refresh or reshare (a *change*) gets a higher one.
 
 use super::{Protocol, Waivers};
 use crate::{
@@ -35,7 +35,7 @@ events! {
     pub struct RoundPublished = "key.round_published" {
         /// The participant that sent the message.
         pub signer: SignerId,
-        /// The epoch being generated: 1 for a new key, and higher for a change of shares.
+        /// The epoch being generated.
         pub epoch: u32,
         /// The round number, starting at 1.
         pub round: u16,
@@ -44,6 +44,15 @@ events! {
         /// The Ed25519 signature of [`crate::approval_message::ceremony_round`] by the signer's
         /// identity key.
         pub signature: Bytes,
+    }
+
+    /// A participant lost its protocol state, so the DKG restarts under a new epoch. Nothing from the
+    /// failed run can be reused.
+    pub struct CeremonyRetried = "key.ceremony_retried" {
+        /// The epoch of the key's first shares.
+        pub epoch: u32,
+        /// Why the previous run failed.
+        pub reason: Reason,
     }
 
     /// A participant finished the ceremony and confirmed the resulting public key.

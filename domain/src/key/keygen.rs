@@ -6,14 +6,14 @@
 //! confirmed the same public key. The cryptography itself runs in the signers.
 
 use super::{
-    Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_PACKAGE_BYTES, MAX_ROUNDS,
-    PossessionStatus, RoundPublished,
+    Activated, ActiveKey, Ceremony, CeremonyRetried, Confirmed, KeyEvent, KeyScheme,
+    MAX_PACKAGE_BYTES, MAX_RETRIES, MAX_ROUNDS, PossessionStatus, RoundPublished,
 };
-use crate::{Bytes, ErrorCode, Refusal, SignerId, reasons};
+use crate::{Bytes, ErrorCode, Reason, Refusal, SignerId, reasons};
 use std::collections::BTreeMap;
 
 impl ActiveKey {
-    /// Builds the epoch 1 state of a key from its completed ceremony.
+    /// Builds the initial state of a key from its completed ceremony.
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
         // For a multisig key, each participant published its key expression in round 1.
         let expressions = match ceremony.plan.protocol.scheme() {
@@ -27,9 +27,9 @@ impl ActiveKey {
             plan: ceremony.plan,
             public_key: activated.public_key.clone(),
             public_package: activated.public_package.clone(),
-            epoch: 1,
+            epoch: ceremony.epoch,
             former: BTreeMap::new(),
-            last_epoch_allocated: 1,
+            last_epoch_allocated: ceremony.epoch,
             change: None,
             backups: BTreeMap::new(),
             drilled: BTreeMap::new(),
@@ -93,11 +93,24 @@ impl Ceremony {
         published: RoundPublished,
     ) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(published.signer)?;
-        if published.epoch != 1 {
+        if published.epoch != self.epoch {
             return ErrorCode::CeremonyDisagreement
-                .refuse(reasons::ceremony_epoch_invalid(published.epoch));
+                .refuse(reasons::ceremony_epoch_invalid(self.epoch, published.epoch));
         }
         publish_round(&self.rounds, self.plan.participants.len(), published)
+    }
+
+    /// Restarts a DKG. Other ceremonies keep no state in memory, so they never need to.
+    pub(super) fn retry(&self, reason: Reason) -> Result<Vec<KeyEvent>, Refusal> {
+        if self.plan.protocol.scheme() != KeyScheme::Threshold || self.epoch > MAX_RETRIES {
+            return ErrorCode::KeyState.refuse(reasons::ceremony_not_retryable(MAX_RETRIES));
+        }
+        Ok(vec![CeremonyRetried { epoch: self.epoch.saturating_add(1), reason }.into()])
+    }
+
+    /// Returns the ceremony at the start of another run.
+    pub(super) fn restarted(self, epoch: u32) -> Self {
+        Self { epoch, rounds: BTreeMap::new(), confirmed: BTreeMap::new(), ..self }
     }
 
     /// Enforces the confirmation order for a single key: the first participant generates it and

@@ -36,6 +36,10 @@ mod tests;
 /// bounded because every reader of the log keeps the published messages.
 pub const MAX_ROUNDS: u16 = 8;
 
+/// The maximum number of retries per DKG, refresh or reshare. An honest server gives up sooner, but a
+/// malicious one could continue, and every signer looks up the shares of every retry.
+const MAX_RETRIES: u32 = 100;
+
 /// The size limit for a broadcast or a public key package, which every reader of the log keeps in
 /// memory. The largest honest one is a threshold ECDSA proof of about 5 KiB.
 pub const MAX_PACKAGE_BYTES: usize = 16 * 1024;
@@ -90,6 +94,8 @@ pub struct Ceremony {
     pub cosigners: Vec<Cosigner>,
     /// The proposal that authorized the ceremony.
     pub proposal: ProposalId,
+    /// The epoch being generated: 1, plus the number of retries.
+    pub epoch: u32,
     /// The broadcast messages so far, by round and participant.
     pub rounds: BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
     /// The participants' confirmations so far. All name the same public key.
@@ -106,7 +112,7 @@ pub struct ActiveKey {
     pub public_key: Bytes,
     /// The protocol's public key package. For a multisig key, the descriptor.
     pub public_package: Bytes,
-    /// The epoch of the shares in use. The ceremony produces epoch 1.
+    /// The epoch of the shares in use. The ceremony produces epoch 1, unless it was retried.
     pub epoch: u32,
     /// The current participants, by 1-based protocol index.
     pub participants: BTreeMap<u16, SignerId>,
@@ -236,6 +242,7 @@ impl Aggregate for Key {
                 ceremony.publish_round(published)
             }
             (Self::Ceremony(ceremony), Command::Confirm(confirmed)) => ceremony.confirm(confirmed),
+            (Self::Ceremony(ceremony), Command::Retry { reason }) => ceremony.retry(reason),
             (Self::Active(active), Command::Prove(proven)) => active.prove(proven),
             (Self::Active(active), Command::ProveCosigner(proven)) => active.prove_cosigner(proven),
             (Self::Active(active) | Self::Quarantined(active), Command::BackUp(backed_up)) => {
@@ -288,7 +295,10 @@ impl Aggregate for Key {
             (Self::Requested(KeyRequest { plan, cosigners, proposal }), E::CeremonyApproved(_)) => {
                 let rounds = BTreeMap::new();
                 let confirmed = BTreeMap::new();
-                Self::Ceremony(Ceremony { plan, cosigners, proposal, rounds, confirmed })
+                Self::Ceremony(Ceremony { plan, cosigners, proposal, epoch: 1, rounds, confirmed })
+            }
+            (Self::Ceremony(ceremony), E::CeremonyRetried(retried)) => {
+                Self::Ceremony(ceremony.restarted(retried.epoch))
             }
             (Self::Ceremony(mut ceremony), E::RoundPublished(published)) => {
                 let round = ceremony.rounds.entry(published.round).or_default();

@@ -85,8 +85,11 @@ crate::define_reasons! {
         "the ceremony message of signer {signer} is larger than {max_bytes} bytes";
     signer_not_in_ceremony(signer: SignerId) =
         "signer {signer} is not a participant in this key ceremony";
-    ceremony_epoch_invalid(epoch: u32) =
-        "a new key starts at epoch 1, but the message is for epoch {epoch}";
+    ceremony_epoch_invalid(current: u32, epoch: u32) =
+        "the key ceremony is at epoch {current}, but the message is for epoch {epoch}";
+    ceremony_not_retryable(max: u32) =
+        "only the ceremony of an MPC key can be retried, and at most {max} times",
+        next "Request a new key";
     ceremony_creator_not_confirmed(creator: SignerId) =
         "signer {creator} generates the key, so it must confirm before the other participants";
     ceremony_confirmation_mismatch(signer: SignerId) =

@@ -56,7 +56,7 @@ pub fn confirm_key(
     public_key: Bytes,
     public_package: Bytes,
 ) -> Command {
-    let text = approval_message::confirmation(log, key, signer, &public_key, &public_package);
+    let text = approval_message::confirmation(log, key, 1, signer, &public_key, &public_package);
     let signature = sign(&key_of(signer.0), &text);
     Command::ConfirmKey {
         key,

@@ -375,7 +375,7 @@ fn the_approval_message_for_a_rollback_shows_what_is_abandoned() {
 fn a_signers_confirmation_names_log_key_and_signer() {
     let key = Bytes(vec![2; 33]);
     let package = Bytes(vec![7; 4]);
-    let text = approval_message::confirmation(LOG, FROST_KEY, signer(1), &key, &package);
+    let text = approval_message::confirmation(LOG, FROST_KEY, 1, signer(1), &key, &package);
     same_text("confirmation.v1.txt", &text);
 }
 

@@ -170,12 +170,40 @@ fn participants_who_disagree_make_no_key() {
     let text = strongroom_domain::approval_message::confirmation(
         LOG,
         key,
+        1,
         signer(2),
         &confirmed.public_key,
         &confirmed.public_package,
     );
     confirmed.signature = sign(&key_of(signer(2).0), &text);
     ledger.refused(Command::ConfirmKey { key, confirmed }, ErrorCode::CeremonyDisagreement);
+}
+
+#[test]
+fn a_retried_ceremony_accepts_nothing_from_its_earlier_run() {
+    let mut ledger = approved();
+    ledger.run(publish(1, 1));
+    ledger.run(confirmation(FROST_KEY, signer(1)));
+    ledger.run(Command::RetryCeremony { key: FROST_KEY, reason: any_failure() });
+    let Key::Ceremony(ceremony) = &ledger.state.keys[&FROST_KEY] else { panic!() };
+    assert!(ceremony.confirmed.is_empty());
+    ledger.refused(publish(2, 1), ErrorCode::CeremonyDisagreement);
+    ledger.refused(confirmation(FROST_KEY, signer(2)), ErrorCode::CeremonySignature);
+    ledger.run(publish_round(LOG, FROST_KEY, signer(1), 2, 1, Bytes(vec![9])));
+}
+
+#[test]
+fn only_a_dkg_is_retried_and_not_forever() {
+    let retry = |key| Command::RetryCeremony { key, reason: any_failure() };
+    let mut ledger = approved();
+    for _ in 0..100 {
+        ledger.run(retry(FROST_KEY));
+    }
+    ledger.refused(retry(FROST_KEY), ErrorCode::KeyState);
+    let mut ledger = TestLedger::initialized();
+    ledger.run(request_key(&ledger, token_plan()));
+    ledger.approve(PROPOSAL, &[ANN, BEN]);
+    ledger.refused(retry(TOKEN_KEY), ErrorCode::KeyState);
 }
 
 #[test]

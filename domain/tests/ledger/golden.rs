@@ -150,6 +150,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     ledger.wait(3_600);
     put(&mut ledger, Command::ExpireProposal { proposal: transfer_proposal(8) });
     let mut failing = crate::ceremony::approved();
+    put(&mut failing, Command::RetryCeremony { key: FROST_KEY, reason: any_failure() });
     let reason = any_failure();
     put(&mut failing, Command::FailCeremony { key: FROST_KEY, reason });
     let mut rolled_back = TestLedger::initialized();

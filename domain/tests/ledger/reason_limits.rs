@@ -16,12 +16,13 @@ fn oversized() -> [Reason; 2] {
     [nested(9), reasons::stopped_by_security_officer(OLA, &"x".repeat(2048))]
 }
 
-fn commands_with(reason: &Reason) -> [Command; 8] {
+fn commands_with(reason: &Reason) -> [Command; 9] {
     let reason = || reason.clone();
     let (key, signer, transfer, attempt) = (FROST_KEY, signer(1), transfer(1), 1);
     let refused = AttemptRefused { attempt, signer, code: ErrorCode::MaxFee, reason: reason() };
     let (block, fee) = (block(1), Amount::ZERO);
     [
+        Command::RetryCeremony { key, reason: reason() },
         Command::FailCeremony { key, reason: reason() },
         Command::RetryKeyChange { key, helpers: Vec::new(), reason: reason() },
         Command::FailKeyChange { key, reason: reason() },

@@ -166,6 +166,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             "proof": "awaited", "changed_at": logged.time,
         })),
         E::CeremonyApproved(_) => set(json!({ "state": "generating" })),
+        E::CeremonyRetried(retried) => set(json!({ "epoch": retried.epoch })),
         E::CeremonyFailed(failed) => set(json!({ "state": "failed", "reason": failed.reason })),
         E::Activated(activated) => {
             set(json!({ "state": "unproven", "public_key": activated.public_key }))
@@ -207,9 +208,8 @@ add_wallet(rows, id, assigned.wallet)
         E::ChangeFailed(failed) => set(end_change(json!(failed.reason))),
         E::EpochAdvanced(advanced) => {
             let participants: Vec<_> = advanced.participants.values().collect();
-            set(json!({
-                "epoch": advanced.epoch, "participants": participants, "refreshed_at": logged.time,
-            }))?;
+            set(json!({ "epoch": advanced.epoch, "participants": participants }))?;
+            set(json!({ "refreshed_at": logged.time }))?;
             set(end_change(Value::Null))
         }
         E::ChangeApproved(_) | E::CosignerProven(_) => set(json!({})),

@@ -64,11 +64,12 @@ impl Signer {
     pub(super) fn confirm_key(
         &self,
         key: KeyId,
+        epoch: u32,
         public_key: Bytes,
         package: Bytes,
     ) -> Result<SignerResponse, SignerRequestError> {
         let log = self.follower().verified()?.state().governance.in_force()?.log;
-        let text = approval_message::confirmation(log, key, self.id, &public_key, &package);
+        let text = approval_message::confirmation(log, key, epoch, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
         let confirmed =
             Confirmed { signer: self.id, public_key, public_package: package, signature };

@@ -43,7 +43,7 @@ const MAX_CEREMONIES: usize = 16;
 #[derive(Default)]
 pub(super) struct Ceremonies {
     /// Each ceremony with a sequence number, which orders them by start.
-    running: BTreeMap<SessionPurpose, (u64, Arc<Mutex<RunningCeremony>>)>,
+    running: BTreeMap<ShareName, (u64, Arc<Mutex<RunningCeremony>>)>,
     /// The last sequence number issued.
     begun: u64,
 }
@@ -106,20 +106,20 @@ impl CeremonyTask {
 
 impl Ceremonies {
     /// Returns the state of a ceremony, creating it (and evicting another) if necessary.
-    fn get(&mut self, work: SessionPurpose) -> Arc<Mutex<RunningCeremony>> {
-        if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
+    fn get(&mut self, name: ShareName) -> Arc<Mutex<RunningCeremony>> {
+        if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&name) {
             let evicted = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
                 // A locked ceremony is in use.
                 let has_ended = ceremony.try_lock().is_ok_and(|ceremony| ceremony.has_ended());
                 (!has_ended, *begun)
             });
-            if let Some(work) = evicted.map(|(work, _)| *work) {
-                self.running.remove(&work);
+            if let Some(name) = evicted.map(|(name, _)| *name) {
+                self.running.remove(&name);
             }
         }
         self.begun = self.begun.saturating_add(1);
         let begun = self.begun;
-        let (_, ceremony) = self.running.entry(work).or_insert_with(|| (begun, Arc::default()));
+        let (_, ceremony) = self.running.entry(name).or_insert_with(|| (begun, Arc::default()));
         Arc::clone(ceremony)
     }
 }
@@ -154,12 +154,12 @@ impl Signer {
         let task = CeremonyTask {
             work: SessionPurpose::Ceremony { key },
             protocol,
-            share_name: self.share_name(key, 1),
+            share_name: self.share_name(key, ceremony.epoch),
             participants: (1..).zip(plan.participants.iter().copied()).collect(),
             rounds: ceremony.rounds.clone(),
         };
         let plan = CeremonyPlan {
-            id: unique_session_id(task.work, &NO_SESSION),
+            id: unique_session_id(task.work, &Bytes(ceremony.epoch.to_be_bytes().into())),
             own_id,
             participants: task.participants.keys().copied().collect(),
             threshold: plan.threshold,
@@ -172,9 +172,12 @@ impl Signer {
         };
         match self.ceremony_round(&task, round, encrypted, start)? {
             CeremonyProgress::Sent(response) => Ok(*response),
-            CeremonyProgress::Share(share) => {
-                self.confirm_key(key, Bytes(share.public_key()), Bytes(share.public_key_package()))
-            }
+            CeremonyProgress::Share(share) => self.confirm_key(
+                key,
+                ceremony.epoch,
+                Bytes(share.public_key()),
+                Bytes(share.public_key_package()),
+            ),
         }
     }
 
@@ -188,7 +191,7 @@ impl Signer {
         encrypted: &[PrivateMessage],
         start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), SignerRequestError>,
     ) -> Result<CeremonyProgress, SignerRequestError> {
-        let ceremony = self.ceremonies().get(task.work);
+        let ceremony = self.ceremonies().get(task.share_name);
         // Serializes the requests of this ceremony without blocking other ceremonies.
         let mut ceremony = ceremony.lock().unwrap_or_else(PoisonError::into_inner);
         let index = usize::from(round).checked_sub(1);

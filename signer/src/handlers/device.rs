@@ -72,7 +72,7 @@ impl Signer {
                 remove it and copy that key here, or use that signer's Vault or AWS account"
             )));
         }
-        self.confirm_key(key, public_key, Bytes::default())
+        self.confirm_key(key, ceremony.epoch, public_key, Bytes::default())
     }
 
     /// Generates the key in the HSM, or returns it if it already exists.

@@ -85,7 +85,8 @@ impl Signer {
             1 => {
                 self.require_encryption()?;
                 let expression = self.own_expression(&ceremony.plan, script_type)?.to_string();
-                let published = Some(self.sign_broadcast(key, SEED_EPOCH, 1, expression.into())?);
+                let published =
+                    Some(self.sign_broadcast(key, ceremony.epoch, 1, expression.into())?);
                 Ok(SignerResponse::CeremonyStepped { published, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, script_type, &ceremony),
@@ -125,7 +126,7 @@ impl Signer {
             return Err(corrupt(reasons::signer_key_differs_from_log(key)));
         }
         let descriptor = cosigner_set.descriptor.to_string().into_bytes();
-        self.confirm_key(key, Bytes::default(), Bytes(descriptor))
+        self.confirm_key(key, ceremony.epoch, Bytes::default(), Bytes(descriptor))
     }
 
     /// Returns this signer's key expression for the descriptor, creating the key on first use. The

@@ -35,6 +35,7 @@ fn under_way(plan: CeremonyPlan, finished: &[SignerId]) -> Key {
     Key::Ceremony(Ceremony {
         plan,
         cosigners: Vec::new(),
+        epoch: 1,
         rounds: BTreeMap::new(),
         proposal: ProposalId(Uuid::from_u128(6)),
         confirmed: finished.iter().map(|id| (*id, confirmed(*id))).collect(),

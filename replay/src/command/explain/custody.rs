@@ -11,7 +11,7 @@ use strongroom_domain::{
     WalletId,
     freeze::{FreezeEvent, FreezeScope},
     governance::{GovernanceEvent, SignerChange},
-    key::{ActiveKey, Key, KeyEvent},
+    key::{self, ActiveKey, Key, KeyEvent},
     labels::{LabelEvent, LabelTarget},
     proposal::{
         ExtendWallet, KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject,
@@ -431,9 +431,9 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
         KeyEvent::ChangeApproved(approved) => {
             format!("Signers may create the shares of epoch {} of key {id}.", approved.epoch)
         }
-        KeyEvent::ChangeRetried(retried) => {
-            let reason = narrator.reason(&retried.reason);
-            format!("Signers try again as epoch {}, after: {reason}.", retried.epoch)
+        KeyEvent::CeremonyRetried(key::CeremonyRetried { epoch, reason })
+        | KeyEvent::ChangeRetried(key::ChangeRetried { epoch, reason, .. }) => {
+            format!("Signers try again as epoch {epoch}, after: {}.", narrator.reason(reason))
         }
         KeyEvent::EpochConfirmed(confirmed) => {
             format!("{} it has {}.", confirms(confirmed.signer), share(confirmed.epoch))

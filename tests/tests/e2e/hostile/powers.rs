@@ -6,7 +6,7 @@
 
 use strongroom_domain::account::AccountEvent;
 use strongroom_domain::deposit::{BlockRef, DepositEvent};
-use strongroom_domain::key::{Confirmed, KeyEvent};
+use strongroom_domain::key::{Confirmed, KeyEvent, Protocol};
 use strongroom_domain::labels::{LabelChanged, LabelEvent, LabelTarget};
 use strongroom_domain::policy::{Approvals, Quorum, Quorums, RuleEffect};
 use strongroom_domain::proposal::{
@@ -198,7 +198,9 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 public_package: package,
                 signature: vec![1; 64].into(),
             };
-            let (key, event) = (c.key, KeyEvent::from(confirmed.clone()));
+            let (key, proposal) = f.propose_key(Protocol::FrostSecp256k1Tr, 2, c.signers.clone());
+            f.reach_quorum(proposal);
+            let event = KeyEvent::from(confirmed.clone());
             f.force_event(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
             written(f, before)
         }),

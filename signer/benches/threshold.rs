@@ -20,8 +20,8 @@ use std::{
 use strongroom_chains::frost::KeyPath;
 use strongroom_secrets::Secret;
 use strongroom_signer::{
+    channel::{ChannelKey, MessageContext},
     dkls::Dkls23,
-    sealing::{MessageContext, SealingKey},
     threshold::{
         ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
         RoundOutcome, RoundOutput, SigningPayload, SigningSession, ThresholdProtocol as _,
@@ -45,8 +45,8 @@ fn main() -> Outcome<()> {
         if wanted.as_ref().is_some_and(|wanted| *wanted != size) {
             continue;
         }
-        let keys: BTreeMap<u16, SealingKey> = (1..=participant_count)
-            .map(|participant| (participant, SealingKey::generate()))
+        let keys: BTreeMap<u16, ChannelKey> = (1..=participant_count)
+            .map(|participant| (participant, ChannelKey::generate()))
             .collect();
         let (ours, shares) = timed(|| make(threshold, participant_count, &keys))?;
         let (alone, parties) = timed(|| bare::make(threshold, participant_count))?;
@@ -108,7 +108,7 @@ fn context(round: u16, sender: u16, receiver: u16) -> MessageContext<'static> {
 
 /// Runs all participants to completion, encrypting and decrypting each private message. Returns the
 /// new shares, or none for a signing session.
-fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
+fn run(started: Started, keys: &BTreeMap<u16, ChannelKey>) -> Outcome<Shares> {
     let mut waiting = BTreeMap::new();
     let mut sent = BTreeMap::new();
     for (id, (round, output)) in started {
@@ -151,7 +151,7 @@ fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
     Ok(shares)
 }
 
-fn key(keys: &BTreeMap<u16, SealingKey>, participant: u16) -> Outcome<&SealingKey> {
+fn key(keys: &BTreeMap<u16, ChannelKey>, participant: u16) -> Outcome<&ChannelKey> {
     keys.get(&participant).ok_or_else(|| "a participant without a key".into())
 }
 
@@ -165,7 +165,7 @@ fn plan(own_id: u16, threshold: u16, participant_count: u16) -> CeremonyPlan {
 fn make(
     threshold: u16,
     participant_count: u16,
-    keys: &BTreeMap<u16, SealingKey>,
+    keys: &BTreeMap<u16, ChannelKey>,
 ) -> Outcome<Shares> {
     let start = |id| {
         let plan = plan(id, threshold, participant_count);
@@ -180,7 +180,7 @@ fn sign(
     threshold: u16,
     session: u8,
     path: Option<KeyPath>,
-    keys: &BTreeMap<u16, SealingKey>,
+    keys: &BTreeMap<u16, ChannelKey>,
 ) -> Outcome<Shares> {
     let payloads = vec![SigningPayload { path, message: DIGEST.to_vec() }];
     let id = [session; 32];
@@ -199,7 +199,7 @@ fn refresh(
     shares: &Shares,
     threshold: u16,
     participant_count: u16,
-    keys: &BTreeMap<u16, SealingKey>,
+    keys: &BTreeMap<u16, ChannelKey>,
 ) -> Outcome<Shares> {
     let start = |(id, share): (&u16, &Arc<dyn KeyShare>)| {
         let bytes = share.to_bytes()?;

@@ -51,6 +51,7 @@
 
 pub mod airgap;
 pub mod arrivals;
+pub mod channel;
 pub mod check;
 pub mod config;
 pub mod cosigner;
@@ -69,7 +70,6 @@ pub mod pinned;
 pub mod required_positions;
 pub mod rollback;
 pub mod roots;
-pub mod sealing;
 pub mod shard_overlap;
 pub mod shares;
 pub mod signing_history;

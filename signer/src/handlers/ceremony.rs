@@ -13,7 +13,7 @@ use strongroom_domain::{
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
-use crate::{required_positions::RequiredPositions, sealing::SealingPublic};
+use crate::{channel::ChannelPublicKey, required_positions::RequiredPositions};
 
 impl Signer {
     /// Returns a key's ceremony and this signer's participant number.
@@ -81,13 +81,13 @@ impl Signer {
     pub(super) fn sealing_key(
         &self,
         signer: SignerId,
-    ) -> Result<SealingPublic, SignerRequestError> {
+    ) -> Result<ChannelPublicKey, SignerRequestError> {
         let follower = self.follower();
         let governance = follower.verified()?.state().governance.in_force()?;
         let Some(enrolled) = governance.signers.get(&signer) else {
             return refuse(ErrorCode::SignerState, reasons::signer_not_enrolled(signer));
         };
-        SealingPublic::from_bytes(enrolled.sealing_key.as_slice()).map_err(|error| {
+        ChannelPublicKey::from_bytes(enrolled.sealing_key.as_slice()).map_err(|error| {
             let reason = reasons::signer_peer_key_invalid(signer).with_diagnostic(error);
             SignerRequestError::Corrupt(reason, Some(signer))
         })

@@ -1,7 +1,7 @@
 //! Encrypts and decrypts the private messages that signers exchange through the server during MPC
 //! ceremonies and signing sessions.
 //!
-//! This module binds each message to its purpose, session and round; [`crate::sealing`] does the
+//! This module binds each message to its purpose, session and round; [`crate::channel`] does the
 //! cryptography. Only the receiver can decrypt a message, and only in that same context.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use strongroom_secrets::Secret;
 use uuid::Uuid;
 
 use super::{Signer, SignerRequestError, refuse, unavailable};
-use crate::{sealing::MessageContext, threshold::ByParticipant};
+use crate::{channel::MessageContext, threshold::ByParticipant};
 
 /// Domain separator for [`unique_session_id`].
 const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";

@@ -30,7 +30,7 @@ use strongroom_transport::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::{pinned::TrustAnchor, sealing::SealingKey};
+use crate::{channel::ChannelKey, pinned::TrustAnchor};
 
 /// The encrypted file that holds all of the identity's secrets.
 pub(crate) const FILE: &str = "identity.sealed";
@@ -113,7 +113,7 @@ pub enum IdentityError {
 pub struct Identity {
     signer: Uuid,
     identity_key: SigningKey,
-    sealing: SealingKey,
+    sealing: ChannelKey,
     witness: SigningKey,
     /// For an air-gapped signer, the BIP 39 seed from which all its keys are derived.
     seed: Option<Secret>,
@@ -142,7 +142,7 @@ impl Identity {
         let identity = Self {
             signer: Uuid::now_v7(),
             identity_key: SigningKey::generate(&mut OsRng),
-            sealing: SealingKey::generate(),
+            sealing: ChannelKey::generate(),
             witness: SigningKey::generate(&mut OsRng),
             seed: None,
         };
@@ -175,7 +175,7 @@ impl Identity {
         Some(Self {
             signer: Uuid::new_v8(*public.first_chunk::<16>()?),
             identity_key,
-            sealing: SealingKey::from_bytes(key(1)?.expose()).ok()?,
+            sealing: ChannelKey::from_bytes(key(1)?.expose()).ok()?,
             witness: SigningKey::from_bytes(key(2)?.expose().first_chunk::<32>()?),
             seed: Some(seed),
         })
@@ -235,7 +235,7 @@ impl Identity {
     }
 
     /// Returns the key for exchanging encrypted messages with other signers.
-    pub fn sealing(&self) -> &SealingKey {
+    pub fn sealing(&self) -> &ChannelKey {
         &self.sealing
     }
 
@@ -331,7 +331,7 @@ impl Identity {
         Some(Self {
             signer: Uuid::from_bytes(*signer),
             identity_key: SigningKey::from_bytes(identity_key),
-            sealing: SealingKey::from_bytes(sealing).ok()?,
+            sealing: ChannelKey::from_bytes(sealing).ok()?,
             witness: SigningKey::from_bytes(witness),
             seed: None,
         })

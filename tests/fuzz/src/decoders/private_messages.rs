@@ -2,15 +2,15 @@
 //! out, and only under its own context (protocol, session, round, sender and receiver).
 
 use strongroom_secrets::Secret;
-use strongroom_signer::sealing::{MessageContext, SealingKey, SealingPublic};
+use strongroom_signer::channel::{ChannelKey, ChannelPublicKey, MessageContext};
 use uuid::Uuid;
 
 /// The plaintext of the seeds.
 const MESSAGE: &[u8] = b"a share of a key";
 
 /// Returns the fixed keys of the sender and the receiver.
-fn keys() -> [SealingKey; 2] {
-    [[1; 32], [2; 32]].map(|bytes| SealingKey::from_bytes(&bytes).unwrap())
+fn keys() -> [ChannelKey; 2] {
+    [[1; 32], [2; 32]].map(|bytes| ChannelKey::from_bytes(&bytes).unwrap())
 }
 
 fn context() -> MessageContext<'static> {
@@ -32,7 +32,7 @@ pub fn seal() -> Vec<u8> {
 /// Tries the input as a public sealing key and as a ciphertext. Returns whether it decrypted.
 pub(super) fn open(bytes: &[u8]) -> bool {
     let [from, to] = keys();
-    if let Ok(public) = SealingPublic::from_bytes(bytes) {
+    if let Ok(public) = ChannelPublicKey::from_bytes(bytes) {
         assert_eq!(public.to_bytes(), bytes);
     }
     match to.open(&from.public(), &context(), bytes) {

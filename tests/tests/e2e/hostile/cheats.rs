@@ -12,8 +12,8 @@ use strongroom_domain_testkit::names::clock;
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Secret;
 use strongroom_signer::{
+    channel::{ChannelPublicKey, MessageContext},
     identity::Identity,
-    sealing::{MessageContext, SealingPublic},
 };
 use uuid::Uuid;
 
@@ -55,7 +55,7 @@ fn cheated(
     };
     let honest = identity(cluster, HONEST);
     let cheat = identity(cluster, CHEAT);
-    let public = |identity: &Identity| -> SealingPublic { identity.sealing().public() };
+    let public = |identity: &Identity| -> ChannelPublicKey { identity.sealing().public() };
     // The cheater knows what it sent. Here the test recovers it with the receiver's key.
     let opened = honest
         .sealing()

@@ -5,7 +5,7 @@
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{MessageContext, MessageError, NONCE_BYTES, SealingKey, SealingPublic};
+use super::{ChannelKey, ChannelPublicKey, MessageContext, MessageError, NONCE_BYTES};
 
 fn context() -> MessageContext<'static> {
     MessageContext {
@@ -23,20 +23,20 @@ fn secret() -> Secret {
 
 #[test]
 fn a_message_opens_for_its_receiver() {
-    let alice = SealingKey::generate();
-    let bob = SealingKey::generate();
+    let alice = ChannelKey::generate();
+    let bob = ChannelKey::generate();
     let sealed = alice.seal(&bob.public(), &context(), &secret()).unwrap();
     assert!(!sealed.windows(5).any(|window| window == b"dealt"));
     assert!(bob.open(&alice.public(), &context(), &sealed).unwrap() == secret());
-    let again = SealingKey::from_bytes(bob.to_secret().expose()).unwrap();
+    let again = ChannelKey::from_bytes(bob.to_secret().expose()).unwrap();
     assert!(again.open(&alice.public(), &context(), &sealed).unwrap() == secret());
 }
 
 /// Both directions share one symmetric key, so per-sender counters would repeat nonces.
 #[test]
 fn no_nonce_is_used_twice_in_either_direction() {
-    let alice = SealingKey::generate();
-    let bob = SealingKey::generate();
+    let alice = ChannelKey::generate();
+    let bob = ChannelKey::generate();
     let mut nonces = std::collections::BTreeSet::new();
     for (sender, receiver) in [(&alice, &bob), (&bob, &alice), (&alice, &bob), (&bob, &alice)] {
         let sealed = sender.seal(&receiver.public(), &context(), &secret()).unwrap();
@@ -46,8 +46,8 @@ fn no_nonce_is_used_twice_in_either_direction() {
 
 #[test]
 fn a_message_with_another_context_is_refused() {
-    let alice = SealingKey::generate();
-    let bob = SealingKey::generate();
+    let alice = ChannelKey::generate();
+    let bob = ChannelKey::generate();
     let sealed = alice.seal(&bob.public(), &context(), &secret()).unwrap();
     let others = [
         MessageContext { protocol: "refresh", ..context() },
@@ -63,9 +63,9 @@ fn a_message_with_another_context_is_refused() {
 
 #[test]
 fn a_message_is_bound_to_its_sender_and_receiver() {
-    let alice = SealingKey::generate();
-    let bob = SealingKey::generate();
-    let eve = SealingKey::generate();
+    let alice = ChannelKey::generate();
+    let bob = ChannelKey::generate();
+    let eve = ChannelKey::generate();
     let sealed = alice.seal(&bob.public(), &context(), &secret()).unwrap();
     assert!(eve.open(&alice.public(), &context(), &sealed).is_err());
     assert!(bob.open(&eve.public(), &context(), &sealed).is_err());
@@ -78,8 +78,8 @@ fn a_message_is_bound_to_its_sender_and_receiver() {
 
 #[test]
 fn a_changed_or_truncated_message_is_refused() {
-    let alice = SealingKey::generate();
-    let bob = SealingKey::generate();
+    let alice = ChannelKey::generate();
+    let bob = ChannelKey::generate();
     let sealed = alice.seal(&bob.public(), &context(), &secret()).unwrap();
     for place in 0..sealed.len() {
         let mut changed = sealed.clone();
@@ -102,11 +102,11 @@ fn points_of_small_order_are_refused_as_keys() {
     // One of the two points of order 8.
     let eight = hex::decode("e0eb7a7c3b41b8ae1656e3faf19fc46ada098deb9c32b1fd866205165f49b800");
     for bytes in [vec![0; 32], one.to_vec(), minus_one.to_vec(), p.to_vec(), eight.unwrap()] {
-        assert_eq!(SealingPublic::from_bytes(&bytes), Err(MessageError::PublicKey));
+        assert_eq!(ChannelPublicKey::from_bytes(&bytes), Err(MessageError::PublicKey));
     }
-    assert_eq!(SealingPublic::from_bytes(&[9; 31]), Err(MessageError::PublicKey));
+    assert_eq!(ChannelPublicKey::from_bytes(&[9; 31]), Err(MessageError::PublicKey));
     for _ in 0..20 {
-        let public = SealingKey::generate().public();
-        assert_eq!(SealingPublic::from_bytes(&public.to_bytes()).as_ref(), Ok(&public));
+        let public = ChannelKey::generate().public();
+        assert_eq!(ChannelPublicKey::from_bytes(&public.to_bytes()).as_ref(), Ok(&public));
     }
 }

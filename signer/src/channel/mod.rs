@@ -63,13 +63,13 @@ pub enum MessageError {
 }
 
 /// A signer's X25519 secret key.
-pub struct SealingKey(SecretKey);
+pub struct ChannelKey(SecretKey);
 
 /// A signer's X25519 public key, as listed in the governance configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SealingPublic(PublicKey);
+pub struct ChannelPublicKey(PublicKey);
 
-impl SealingPublic {
+impl ChannelPublicKey {
     /// Parses a public key. Rejects small-order points, whose shared secret is predictable, and any
     /// other point outside the prime-order subgroup.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
@@ -87,7 +87,7 @@ impl SealingPublic {
     }
 }
 
-impl SealingKey {
+impl ChannelKey {
     /// Generates a key from the operating system's random number generator.
     pub fn generate() -> Self {
         Self(SecretKey::generate(&mut OsRng))
@@ -103,14 +103,14 @@ impl SealingKey {
     }
 
     /// Returns the corresponding public key.
-    pub fn public(&self) -> SealingPublic {
-        SealingPublic(self.0.public_key())
+    pub fn public(&self) -> ChannelPublicKey {
+        ChannelPublicKey(self.0.public_key())
     }
 
     /// Encrypts `message` for `receiver`, bound to `context`.
     pub fn seal(
         &self,
-        receiver: &SealingPublic,
+        receiver: &ChannelPublicKey,
         context: &MessageContext<'_>,
         message: &Secret,
     ) -> Result<Vec<u8>, MessageError> {
@@ -127,7 +127,7 @@ impl SealingKey {
     /// same context.
     pub fn open(
         &self,
-        sender: &SealingPublic,
+        sender: &ChannelPublicKey,
         context: &MessageContext<'_>,
         sealed: &[u8],
     ) -> Result<Secret, MessageError> {

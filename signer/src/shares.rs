@@ -14,7 +14,18 @@ use strongroom_secrets::{IfExists, SealError, Sealer, Secret};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::threshold::{self, KeyShare};
+use crate::{
+    channel::Channels,
+    threshold::{self, KeyShare},
+};
+
+/// The content of a share file: everything that a participant needs to sign in one epoch.
+pub struct StoredShare {
+    /// The share of the key.
+    pub share: Arc<dyn KeyShare>,
+    /// The keys for private messages in signing sessions. They decrypt no ceremony's messages.
+    pub channels: Channels,
+}
 
 /// Identifies a stored share, and determines its file name and encryption context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,11 +73,12 @@ impl ShareName {
         sealer: &Sealer,
         directory: &Path,
         protocol: Protocol,
-        share: &dyn KeyShare,
+        stored: &StoredShare,
     ) -> Result<(), ShareError> {
         let path = self.path(directory);
-        let bytes =
-            share.to_bytes().map_err(|_any| ShareError::Malformed { path: path.clone() })?;
+        let share =
+            stored.share.to_bytes().map_err(|_any| ShareError::Malformed { path: path.clone() })?;
+        let bytes = Secret::new([stored.channels.encode().expose(), share.expose()].concat());
         let context = self.context(protocol);
         Ok(sealer.seal_file(&path, &context, bytes.expose(), IfExists::Keep)?)
     }
@@ -103,7 +115,7 @@ impl ShareName {
         match sealer.open_file(&self.path(directory), &self.restored_context()) {
             Ok(scalar) => Ok(scalar),
             Err(error) if error.is_unavailable() => Err(error.into()),
-            Err(_other) => Ok(self.load(sealer, directory, protocol)?.signing_share()),
+            Err(_other) => Ok(self.load(sealer, directory, protocol)?.share.signing_share()),
         }
     }
 
@@ -118,11 +130,14 @@ impl ShareName {
         sealer: &Sealer,
         directory: &Path,
         protocol: Protocol,
-    ) -> Result<Arc<dyn KeyShare>, ShareError> {
+    ) -> Result<StoredShare, ShareError> {
         let path = self.path(directory);
         let implementation =
             threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
         let bytes = sealer.open_file(&path, &self.context(protocol))?;
-        implementation.load_share(&bytes).map_err(|_any| ShareError::Malformed { path })
+        let malformed = || ShareError::Malformed { path: path.clone() };
+        let (channels, share) = Channels::decode(bytes.expose()).ok_or_else(malformed)?;
+        let share = implementation.load_share(&Secret::new(share.to_vec()));
+        Ok(StoredShare { share: share.map_err(|_any| malformed())?, channels })
     }
 }

@@ -145,6 +145,4 @@ crate::define_reasons! {
         "the signer's key material doesn't match key {key} in the log";
     signer_own_signature_invalid() =
         "the signer produced an invalid signature";
-    signer_peer_key_invalid(peer: SignerId) =
-        "the encryption key of signer {peer} is invalid";
 }

@@ -3,13 +3,19 @@
 //! The server relays these messages, but can't read or modify them, or replay them for another
 //! receiver, round or session.
 //!
-//! The construction is NaCl's box with X25519, HChaCha20 and ChaCha20-Poly1305. Both keys are
-//! static, so a message also authenticates its sender. The box has no associated data, so the
-//! SHA-256 of the [`MessageContext`] forms the first 32 bytes of the plaintext and is compared
-//! after decryption. The encoding is a random nonce (24 bytes) ‖ box.
+//! The construction is NaCl's box with X25519, HChaCha20 and ChaCha20-Poly1305. Both public keys
+//! come from signed broadcasts, so a message authenticates its sender. The box has no associated
+//! data, so the SHA-256 of the [`MessageContext`] forms the first 32 bytes of the plaintext and is
+//! compared after decryption. The encoding is a random nonce (24 bytes) ‖ box.
+//!
+//! Every ceremony begins with a [`KeyExchange`], which provides forward secrecy.
 //!
 //! There is no replay protection within one context. The calling protocols ensure that no session
 //! runs twice.
+
+mod exchange;
+
+pub use exchange::{CeremonyChannels, Channels, KeyExchange};
 
 use crypto_box::{
     ChaChaBox, Nonce, PublicKey, SecretKey,
@@ -21,6 +27,7 @@ use strongroom_secrets::Secret;
 use subtle::ConstantTimeEq;
 use thiserror::Error;
 use uuid::Uuid;
+use zeroize::Zeroizing;
 
 /// Domain separator for the context digest.
 const DOMAIN: &[u8] = b"strongroom/sealed-letter/v1";
@@ -62,10 +69,11 @@ pub enum MessageError {
     Sealing,
 }
 
-/// A signer's X25519 secret key.
-pub struct ChannelKey(SecretKey);
+/// A participant's X25519 secret key. It is boxed so that moving it leaves no copy behind, and
+/// zeroized on drop.
+pub struct ChannelKey(Box<Zeroizing<[u8; 32]>>);
 
-/// A signer's X25519 public key, as listed in the governance configuration.
+/// A participant's X25519 public key, as published in round 1 of a ceremony.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChannelPublicKey(PublicKey);
 
@@ -90,21 +98,28 @@ impl ChannelPublicKey {
 impl ChannelKey {
     /// Generates a key from the operating system's random number generator.
     pub fn generate() -> Self {
-        Self(SecretKey::generate(&mut OsRng))
+        let mut key = Self(Box::default());
+        OsRng.fill_bytes(key.0.as_mut_slice());
+        key
     }
 
     /// Parses a 32-byte secret key.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
-        SecretKey::from_slice(bytes).map(Self).map_err(|_length| MessageError::SecretKey)
+        let bytes = bytes.try_into().map_err(|_length| MessageError::SecretKey)?;
+        Ok(Self(Box::new(Zeroizing::new(bytes))))
     }
 
     pub(crate) fn to_secret(&self) -> Secret {
-        Secret::new(self.0.to_bytes().to_vec())
+        Secret::new(self.0.to_vec())
+    }
+
+    fn secret_key(&self) -> SecretKey {
+        SecretKey::from_bytes(**self.0)
     }
 
     /// Returns the corresponding public key.
     pub fn public(&self) -> ChannelPublicKey {
-        ChannelPublicKey(self.0.public_key())
+        ChannelPublicKey(self.secret_key().public_key())
     }
 
     /// Encrypts `message` for `receiver`, bound to `context`.
@@ -117,7 +132,7 @@ impl ChannelKey {
         let mut nonce = [0; NONCE_BYTES];
         OsRng.fill_bytes(&mut nonce);
         let plaintext = Secret::new([digest(context).as_slice(), message.expose()].concat());
-        let ciphertext = ChaChaBox::new(&receiver.0, &self.0)
+        let ciphertext = ChaChaBox::new(&receiver.0, &self.secret_key())
             .encrypt(Nonce::from_slice(&nonce), plaintext.expose())
             .map_err(|_opaque| MessageError::Sealing)?;
         Ok([nonce.as_slice(), &ciphertext].concat())
@@ -133,7 +148,7 @@ impl ChannelKey {
     ) -> Result<Secret, MessageError> {
         let (nonce, ciphertext) =
             sealed.split_first_chunk::<NONCE_BYTES>().ok_or(MessageError::Refused)?;
-        let plaintext = ChaChaBox::new(&sender.0, &self.0)
+        let plaintext = ChaChaBox::new(&sender.0, &self.secret_key())
             .decrypt(Nonce::from_slice(nonce), ciphertext)
             .map(Secret::new)
             .map_err(|_opaque| MessageError::Refused)?;

@@ -5,7 +5,8 @@
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{ChannelKey, ChannelPublicKey, MessageContext, MessageError, NONCE_BYTES};
+use super::{ChannelKey, ChannelPublicKey, KeyExchange, MessageContext, MessageError, NONCE_BYTES};
+use crate::threshold::RoundError;
 
 fn context() -> MessageContext<'static> {
     MessageContext {
@@ -108,5 +109,22 @@ fn points_of_small_order_are_refused_as_keys() {
     for _ in 0..20 {
         let public = ChannelKey::generate().public();
         assert_eq!(ChannelPublicKey::from_bytes(&public.to_bytes()).as_ref(), Ok(&public));
+    }
+}
+
+#[test]
+fn a_key_exchange_identifies_the_sender_of_an_invalid_key() {
+    let valid = KeyExchange::generate().broadcast();
+    let key = &valid[..32];
+    for invalid in [
+        Vec::new(),
+        key.to_vec(),
+        [key, &[0; 32]].concat(),
+        [&[0; 32], key].concat(),
+        key.repeat(3),
+    ] {
+        let exchange = KeyExchange::generate();
+        let broadcasts = [(1, exchange.broadcast()), (2, valid.clone()), (3, invalid)].into();
+        assert_eq!(exchange.finish(1, &broadcasts).err(), Some(RoundError::Malformed(3)));
     }
 }

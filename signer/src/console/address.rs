@@ -74,5 +74,9 @@ fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<V
             format!("a signer can't show the addresses of a {} key", protocol.name()).into()
         );
     }
-    Ok(opened.share_name(active).load(&opened.sealer, &opened.config.data, protocol)?.public_key())
+    Ok(opened
+        .share_name(active)
+        .load(&opened.sealer, &opened.config.data, protocol)?
+        .share
+        .public_key())
 }

@@ -96,7 +96,7 @@ impl OpenedSigner {
     /// the log assigns it to this signer.
     fn held_share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, BoxError> {
         let protocol = active.plan.protocol;
-        let share = self.share_name(active).load(&self.sealer, &self.config.data, protocol)?;
+        let share = self.share_name(active).load(&self.sealer, &self.config.data, protocol)?.share;
         if active.index_of(self.id()) != Some(share.participant()) {
             return Err("according to the log this signer doesn't hold that share".into());
         }

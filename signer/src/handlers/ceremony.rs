@@ -6,14 +6,14 @@
 //! `multisig.rs` for multisig wallets.
 
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, SignerId, approval_message,
+    Bytes, ErrorCode, KeyId, approval_message,
     key::{Ceremony, Confirmed, Key, RoundPublished},
     protocol::SignerResponse,
     reasons,
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
-use crate::{channel::ChannelPublicKey, required_positions::RequiredPositions};
+use crate::required_positions::RequiredPositions;
 
 impl Signer {
     /// Returns a key's ceremony and this signer's participant number.
@@ -74,22 +74,5 @@ impl Signer {
         let confirmed =
             Confirmed { signer: self.id, public_key, public_package: package, signature };
         Ok(SignerResponse::Confirmed { confirmed })
-    }
-
-    /// Returns the public key for encrypting private messages to `signer`, as listed in the
-    /// governance configuration.
-    pub(super) fn sealing_key(
-        &self,
-        signer: SignerId,
-    ) -> Result<ChannelPublicKey, SignerRequestError> {
-        let follower = self.follower();
-        let governance = follower.verified()?.state().governance.in_force()?;
-        let Some(enrolled) = governance.signers.get(&signer) else {
-            return refuse(ErrorCode::SignerState, reasons::signer_not_enrolled(signer));
-        };
-        ChannelPublicKey::from_bytes(enrolled.sealing_key.as_slice()).map_err(|error| {
-            let reason = reasons::signer_peer_key_invalid(signer).with_diagnostic(error);
-            SignerRequestError::Corrupt(reason, Some(signer))
-        })
     }
 }

@@ -1,5 +1,7 @@
 //! Runs the rounds of an MPC ceremony: a DKG or, on behalf of `change.rs`, a refresh or reshare.
 //!
+//! Round 1 is the [`KeyExchange`], and the threshold protocol's own rounds follow it.
+//!
 //! The server requests each round in turn. From round 2 on, a participant consumes the previous
 //! round's messages. Private messages arrive encrypted in the request, while broadcasts are read
 //! from the log so that all participants see the same ones. Rounds are idempotent: a repeated
@@ -23,11 +25,12 @@ use strongroom_secrets::{Secret, sync_directory};
 use super::{
     Signer, SignerRequestError, corrupt,
     messages::{SessionContext, unique_session_id},
-    refuse, unavailable,
+    not_a_participant, refuse, unavailable,
 };
 use crate::{
+    channel::{CeremonyChannels, Channels, KeyExchange},
     required_positions::RequiredPositions,
-    shares::ShareName,
+    shares::{ShareName, StoredShare},
     threshold::{
         self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
         RoundOutcome, RoundOutput, ThresholdProtocol,
@@ -51,12 +54,21 @@ pub(super) struct Ceremonies {
 /// This signer's in-memory state of one ceremony.
 #[derive(Default)]
 struct RunningCeremony {
-    /// The round that is waiting for messages. `None` before the start and after the end.
-    round: Option<Box<dyn Round>>,
+    /// `None` before the start and after the end.
+    stage: Option<Stage>,
     /// This signer's response in each round so far.
     sent: Vec<SignerResponse>,
-    /// The new share, kept here after a failed attempt to write it to disk.
-    unstored: Option<Arc<dyn KeyShare>>,
+}
+
+/// What a ceremony waits for. It owns all of the ceremony's secrets, so dropping it erases them.
+enum Stage {
+    /// The other participants' channel keys, without which the protocol's first messages can't be
+    /// sent.
+    Exchanging(KeyExchange, Box<dyn Round>, RoundOutput),
+    /// The messages of one of the protocol's rounds.
+    Running(CeremonyChannels, Box<dyn Round>),
+    /// Another attempt to write the new share to disk.
+    Unstored(StoredShare),
 }
 
 /// A ceremony's parameters and broadcasts, as read from the log.
@@ -79,23 +91,23 @@ impl CeremonyTask {
         SessionContext { work, session: &NO_SESSION, protocol, participants: &self.participants }
     }
 
-    /// Returns the session value to which a round's private messages are bound.
-    ///
-    /// After a rollback, the log can repeat a ceremony with the same key and epoch. The random
-    /// round 1 broadcasts distinguish the two runs, so that a replayed message can't make its
-    /// honest sender look like a cheater.
+    /// Returns the session value to which a round's private messages are bound: the transcript of
+    /// all earlier broadcasts. Participants that saw different ones can't decrypt each other's
+    /// messages, and so can't mistake each other for cheaters.
     fn session(&self, round: u16) -> Bytes {
-        let broadcasts = self.broadcasts(1).filter(|_| round > 1).unwrap_or_default();
-        Bytes(broadcasts.into_values().flat_map(Sha256::digest).collect())
+        let broadcasts = (1..round).filter_map(|earlier| self.broadcasts(earlier).ok()).flatten();
+        Bytes(broadcasts.flat_map(|(_, broadcast)| Sha256::digest(broadcast)).collect())
     }
 
-    /// Returns a round's broadcasts from the log, or `None` if any are missing.
-    fn broadcasts(&self, round: u16) -> Option<ByParticipant<Vec<u8>>> {
-        let sent = self.rounds.get(&round)?;
-        self.participants
-            .iter()
-            .map(|(number, signer)| Some((*number, sent.get(signer)?.0.clone())))
-            .collect()
+    /// Returns a round's broadcasts from the log, or refuses if any are missing.
+    fn broadcasts(&self, round: u16) -> Result<ByParticipant<Vec<u8>>, Refusal> {
+        let sent = |(number, signer): (&u16, _)| {
+            Some((*number, self.rounds.get(&round)?.get(signer)?.0.clone()))
+        };
+        let broadcasts: Option<_> = self.participants.iter().map(sent).collect();
+        broadcasts.ok_or_else(|| {
+            Refusal::new(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(round))
+        })
     }
 
     /// Returns whether the log contains `signer`'s round 1 broadcast.
@@ -127,7 +139,7 @@ impl Ceremonies {
 impl RunningCeremony {
     /// Returns whether the ceremony has stored its share or failed.
     fn has_ended(&self) -> bool {
-        self.round.is_none() && self.unstored.is_none() && !self.sent.is_empty()
+        self.stage.is_none() && !self.sent.is_empty()
     }
 }
 
@@ -203,73 +215,112 @@ impl Signer {
         }
         // The share may already be on disk if the confirmation was lost.
         if let Some(share) = self.stored_share(task)? {
-            ceremony.unstored = None;
+            ceremony.stage = None;
             return Ok(CeremonyProgress::Share(share));
         }
         if index != Some(ceremony.sent.len()) {
             return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_state_missing(round));
         }
         self.require_encryption()?;
-        if let Some(share) = ceremony.unstored.clone() {
-            return self.store(task, &mut ceremony, share);
-        }
-        let outcome = match ceremony.round.take() {
-            Some(previous) => {
-                self.finish_previous_round(task, &mut ceremony, previous, round, encrypted)?
-            }
+        match ceremony.stage.take() {
+            Some(stage) => self.advance(task, &mut ceremony, stage, round, encrypted),
             None if round > 1 => {
-                return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_already_failed());
+                refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_already_failed())
             }
             None if task.has_begun(self.id) => {
-                return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_interrupted());
+                refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_interrupted())
             }
             None => {
+                // Start the protocol now, so that a signer whose share isn't restored yet publishes
+                // nothing that its restart would invalidate.
                 let (first, output) = start()?;
-                RoundOutcome::Continue(first, output)
+                let exchange = KeyExchange::generate();
+                let sent =
+                    self.send(task, &mut ceremony, round, exchange.broadcast(), Vec::new())?;
+                ceremony.stage = Some(Stage::Exchanging(exchange, first, output));
+                Ok(sent)
             }
+        }
+    }
+
+    /// Consumes the messages of the round before `round`, and produces this signer's next messages
+    /// or its share. A missing or undecryptable message restores `stage`, so that the request can
+    /// be retried.
+    fn advance(
+        &self,
+        task: &CeremonyTask,
+        ceremony: &mut RunningCeremony,
+        stage: Stage,
+        round: u16,
+        encrypted: &[PrivateMessage],
+    ) -> Result<CeremonyProgress, SignerRequestError> {
+        let previous = round.saturating_sub(1);
+        let messages = match &stage {
+            Stage::Exchanging(..) => task
+                .broadcasts(previous)
+                .map(|keys| (keys, ByParticipant::new()))
+                .map_err(Into::into),
+            Stage::Running(channels, waiting) => {
+                self.ceremony_messages(task, &channels.ceremony, previous, encrypted, &**waiting)
+            }
+            Stage::Unstored(_) => Ok(Default::default()),
+        };
+        let (broadcasts, private_messages) = match messages {
+            Ok(messages) => messages,
+            Err(error) => {
+                ceremony.stage = Some(stage);
+                return Err(error);
+            }
+        };
+        let failed = |error| {
+            tracing::error!(%error, signer = %self.id, "a ceremony failed");
+            ceremony_error(&error, &task.context())
+        };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
+        let (channels, outcome) = match stage {
+            Stage::Exchanging(exchange, first, output) => {
+                let own_id = task.context().number(self.id).ok_or_else(not_a_participant)?;
+                let channels = exchange.finish(own_id, &broadcasts).map_err(failed)?;
+                (channels, RoundOutcome::Continue(first, output))
+            }
+            Stage::Running(channels, waiting) => {
+                (channels, waiting.finish(&received).map_err(failed)?)
+            }
+            Stage::Unstored(stored) => return self.store(task, ceremony, stored),
         };
         match outcome {
             RoundOutcome::Continue(next, RoundOutput { broadcast, private_messages }) => {
                 let session = task.session(round);
                 let context = SessionContext { session: &session, ..task.context() };
-                let private_messages = self.encrypt_messages(&context, round, &private_messages)?;
-                let ShareName { key, epoch, .. } = task.share_name;
-                let published = (!broadcast.is_empty())
-                    .then(|| self.sign_broadcast(KeyId(key), epoch, round, broadcast))
-                    .transpose()?;
-                let response = SignerResponse::CeremonyStepped { published, private_messages };
-                ceremony.round = Some(next);
-                ceremony.sent.push(response.clone());
-                Ok(CeremonyProgress::Sent(Box::new(response)))
+                let encrypted =
+                    self.encrypt_messages(&channels.ceremony, &context, round, &private_messages)?;
+                let sent = self.send(task, ceremony, round, broadcast, encrypted)?;
+                ceremony.stage = Some(Stage::Running(channels, next));
+                Ok(sent)
             }
-            RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
+            RoundOutcome::NewShare(share) => {
+                self.store(task, ceremony, StoredShare { share, channels: channels.epoch })
+            }
             RoundOutcome::PartialSignatures(_) => Err(corrupt(reasons::mpc_outcome_unexpected())),
         }
     }
 
-    /// Finishes the round before `round` with the messages of the other participants.
-    fn finish_previous_round(
+    /// Builds a round's response, and keeps it for repeated requests.
+    fn send(
         &self,
         task: &CeremonyTask,
         ceremony: &mut RunningCeremony,
-        previous: Box<dyn Round>,
         round: u16,
-        encrypted: &[PrivateMessage],
-    ) -> Result<RoundOutcome, SignerRequestError> {
-        let messages = self.ceremony_messages(task, round.saturating_sub(1), encrypted, &*previous);
-        let (broadcasts, private_messages) = match messages {
-            Ok(messages) => messages,
-            // A missing or undecryptable message doesn't consume the round, so it can be retried.
-            Err(error) => {
-                ceremony.round = Some(previous);
-                return Err(error);
-            }
-        };
-        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
-        previous.finish(&received).map_err(|error| {
-            tracing::error!(%error, signer = %self.id, "a ceremony failed");
-            ceremony_error(&error, &task.context())
-        })
+        broadcast: Vec<u8>,
+        private_messages: Vec<PrivateMessage>,
+    ) -> Result<CeremonyProgress, SignerRequestError> {
+        let ShareName { key, epoch, .. } = task.share_name;
+        let published = (!broadcast.is_empty())
+            .then(|| self.sign_broadcast(KeyId(key), epoch, round, broadcast))
+            .transpose()?;
+        let response = SignerResponse::CeremonyStepped { published, private_messages };
+        ceremony.sent.push(response.clone());
+        Ok(CeremonyProgress::Sent(Box::new(response)))
     }
 
     /// Loads the new share if an earlier request has already stored it.
@@ -285,9 +336,9 @@ impl Signer {
         }
         // After a crash, the file's directory entry may not have been fsynced yet.
         sync_directory(&self.directory).map_err(unavailable)?;
-        let share =
+        let stored =
             task.share_name.load(&self.sealer, &self.directory, task.protocol.protocol())?;
-        Ok(Some(share))
+        Ok(Some(stored.share))
     }
 
     /// Stores the new share. On failure it stays in memory, so that repeating the request retries
@@ -296,16 +347,15 @@ impl Signer {
         &self,
         task: &CeremonyTask,
         ceremony: &mut RunningCeremony,
-        share: Arc<dyn KeyShare>,
+        stored: StoredShare,
     ) -> Result<CeremonyProgress, SignerRequestError> {
         let protocol = task.protocol.protocol();
-        if let Err(error) = task.share_name.store(&self.sealer, &self.directory, protocol, &*share)
+        if let Err(error) = task.share_name.store(&self.sealer, &self.directory, protocol, &stored)
         {
-            ceremony.unstored = Some(share);
+            ceremony.stage = Some(Stage::Unstored(stored));
             return Err(unavailable(error));
         }
-        ceremony.unstored = None;
-        Ok(CeremonyProgress::Share(share))
+        Ok(CeremonyProgress::Share(stored.share))
     }
 
     /// Collects the messages that `waiting` expects: broadcasts from the log, and private messages
@@ -313,22 +363,20 @@ impl Signer {
     fn ceremony_messages(
         &self,
         task: &CeremonyTask,
+        channels: &Channels,
         round: u16,
         encrypted: &[PrivateMessage],
         waiting: &dyn Round,
     ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), SignerRequestError> {
         let expected = waiting.expected_senders();
         let broadcasts = if expected.broadcasts.is_empty() {
-            Some(ByParticipant::new())
+            ByParticipant::new()
         } else {
-            task.broadcasts(round)
-        };
-        let Some(broadcasts) = broadcasts else {
-            return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(round));
+            task.broadcasts(round)?
         };
         let session = task.session(round);
         let context = SessionContext { session: &session, ..task.context() };
-        let private_messages = self.decrypt_messages(&context, round, encrypted)?;
+        let private_messages = self.decrypt_messages(channels, &context, round, encrypted)?;
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
@@ -409,8 +457,6 @@ mod tests {
             participants: [(1, signer)].into(),
             rounds: [(1, [(signer, Bytes(vec![broadcast]))].into())].into(),
         };
-        // Round 1 is encrypted before its broadcasts are in the log.
-        assert_eq!(task(1).session(1), Bytes::default());
         for round in [2, 3] {
             assert_ne!(task(1).session(round), task(2).session(round));
         }

@@ -99,7 +99,7 @@ impl Signer {
             started.map_err(|error| ceremony_error(&error, &task.context()))
         };
         if !own_change.joins() {
-            let share = self.share(&own_change.active)?.to_bytes();
+            let share = self.share(&own_change.active)?.share.to_bytes();
             let share = share.map_err(|error| ceremony_error(&error, &task.context()))?;
             return start(CeremonyInput::Share(&share));
         }

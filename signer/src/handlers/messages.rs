@@ -17,7 +17,10 @@ use strongroom_secrets::Secret;
 use uuid::Uuid;
 
 use super::{Signer, SignerRequestError, refuse, unavailable};
-use crate::{channel::MessageContext, threshold::ByParticipant};
+use crate::{
+    channel::{Channels, MessageContext},
+    threshold::ByParticipant,
+};
 
 /// Domain separator for [`unique_session_id`].
 const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
@@ -25,7 +28,7 @@ const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
 /// The session to which private messages are bound.
 pub(super) struct SessionContext<'a> {
     pub(super) work: SessionPurpose,
-    /// For signing, an ID chosen by the server. For a ceremony, the hashes of its round 1
+    /// For signing, an ID chosen by the server. For a ceremony, the hashes of its earlier
     /// broadcasts.
     pub(super) session: &'a Bytes,
     pub(super) protocol: Protocol,
@@ -105,6 +108,7 @@ impl Signer {
     /// Encrypts this signer's private messages of a round, each for its receiver.
     pub(super) fn encrypt_messages(
         &self,
+        channels: &Channels,
         context: &SessionContext<'_>,
         round: u16,
         messages: &ByParticipant<Secret>,
@@ -112,7 +116,8 @@ impl Signer {
         let purpose = context.purpose();
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
-            let Some(receiver) = context.signer(*number) else {
+            let Some((receiver, public)) = context.signer(*number).zip(channels.peers.get(number))
+            else {
                 return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_misaddressed());
             };
             let binding = MessageContext {
@@ -122,8 +127,7 @@ impl Signer {
                 sender: self.id.0,
                 receiver: receiver.0,
             };
-            let public = self.sealing_key(receiver)?;
-            let bytes = self.identity.sealing().seal(&public, &binding, message);
+            let bytes = channels.own.seal(public, &binding, message);
             let bytes = bytes.map_err(unavailable)?;
             encrypted.push(PrivateMessage { sender: self.id, receiver, ciphertext: Bytes(bytes) });
         }
@@ -133,6 +137,7 @@ impl Signer {
     /// Decrypts the messages addressed to this signer. Accepts at most one from each participant.
     pub(super) fn decrypt_messages(
         &self,
+        channels: &Channels,
         context: &SessionContext<'_>,
         round: u16,
         encrypted: &[PrivateMessage],
@@ -140,7 +145,9 @@ impl Signer {
         let purpose = context.purpose();
         let mut decrypted = ByParticipant::new();
         for PrivateMessage { sender, receiver, ciphertext } in encrypted {
-            let Some(number) = context.number(*sender).filter(|_| *receiver == self.id) else {
+            let number = context.number(*sender).filter(|_| *receiver == self.id);
+            let Some((&number, public)) = number.and_then(|n| channels.peers.get_key_value(&n))
+            else {
                 return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_misaddressed());
             };
             let binding = MessageContext {
@@ -150,15 +157,13 @@ impl Signer {
                 sender: sender.0,
                 receiver: self.id.0,
             };
-            let public = self.sealing_key(*sender)?;
-            let message =
-                match self.identity.sealing().open(&public, &binding, ciphertext.as_slice()) {
-                    Ok(message) => message,
-                    Err(error) => {
-                        let reason = reasons::mpc_message_undecryptable(*sender);
-                        return refuse(ErrorCode::SignerProtocol, reason.with_diagnostic(error));
-                    }
-                };
+            let message = match channels.own.open(public, &binding, ciphertext.as_slice()) {
+                Ok(message) => message,
+                Err(error) => {
+                    let reason = reasons::mpc_message_undecryptable(*sender);
+                    return refuse(ErrorCode::SignerProtocol, reason.with_diagnostic(error));
+                }
+            };
             if decrypted.insert(number, message).is_some() {
                 return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_repeated(*sender));
             }

@@ -26,9 +26,10 @@ use super::{
 };
 use crate::{
     check::CheckedAttempt,
+    shares::StoredShare,
     signing_history::BannedParticipant,
     threshold::{
-        self, ByParticipant, KeyShare, Round, RoundError, RoundInput, RoundOutcome, RoundOutput,
+        self, ByParticipant, Round, RoundError, RoundInput, RoundOutcome, RoundOutput,
         SigningPayload, SigningSession,
     },
 };
@@ -52,7 +53,7 @@ enum Target {
 pub(super) struct Sessions {
     by_target: BTreeMap<Target, TargetSessions>,
     /// A cache of each key's decrypted share, with its epoch.
-    shares: BTreeMap<KeyId, (u32, Arc<dyn KeyShare>)>,
+    shares: BTreeMap<KeyId, (u32, Arc<StoredShare>)>,
     /// Per-key locks, held while private messages are checked and any cheater is banned.
     check_locks: BTreeMap<KeyId, Arc<Mutex<()>>>,
 }
@@ -76,6 +77,7 @@ struct PendingSession {
     checked: Option<CheckedAttempt>,
     /// The key's state when the session began.
     active: ActiveKey,
+    stored: Arc<StoredShare>,
     signers: BTreeSet<SignerId>,
     round: Box<dyn Round>,
 }
@@ -266,7 +268,7 @@ impl Signer {
         payloads: Vec<SigningPayload>,
     ) -> Result<SignerResponse, SignerRequestError> {
         self.signing_history.require_unbanned(active.plan.key, active.epoch, &signers)?;
-        let share = self.share(&active)?;
+        let stored = self.share(&active)?;
         let context = context(work, session, &active);
         let numbers: Option<BTreeSet<u16>> =
             signers.iter().map(|signer| context.number(*signer)).collect();
@@ -275,16 +277,18 @@ impl Signer {
         };
         let id = unique_session_id(work, session);
         let verifies_own_part = self.may_be_blamed(work);
-        let started = share.start_signing(&SigningSession {
+        let started = stored.share.start_signing(&SigningSession {
             id,
             signers: numbers,
             payloads,
             verifies_own_part,
         });
         let (round, output) = started.map_err(|error| session_error(&error, &context, false))?;
-        let private_messages = self.encrypt_messages(&context, 1, &output.private_messages)?;
+        let private_messages =
+            self.encrypt_messages(&stored.channels, &context, 1, &output.private_messages)?;
         let session = session.clone();
-        let waiting = PendingSession { session, work, sent: 1, checked, active, signers, round };
+        let waiting =
+            PendingSession { session, work, sent: 1, checked, active, stored, signers, round };
         self.sessions().begin(target(work), waiting)?;
         Ok(SignerResponse::Stepped { message: Bytes(output.broadcast), private_messages })
     }
@@ -322,8 +326,9 @@ impl Signer {
                 return Err(error);
             }
         };
-        let PendingSession { session, work, checked, active, signers, round: current, .. } =
-            waiting;
+        let PendingSession {
+            session, work, checked, active, stored, signers, round: current, ..
+        } = waiting;
         let context = context(work, &session, &active);
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         // This consumes the nonces, so an error ends the session.
@@ -337,11 +342,23 @@ impl Signer {
         };
         match outcome {
             RoundOutcome::Continue(next, RoundOutput { broadcast, private_messages }) => {
-                let private_messages =
-                    self.encrypt_messages(&context, messages.round, &private_messages)?;
+                let private_messages = self.encrypt_messages(
+                    &stored.channels,
+                    &context,
+                    messages.round,
+                    &private_messages,
+                )?;
                 let sent = messages.round;
-                let next =
-                    PendingSession { session, work, sent, checked, active, signers, round: next };
+                let next = PendingSession {
+                    session,
+                    work,
+                    sent,
+                    checked,
+                    active,
+                    stored,
+                    signers,
+                    round: next,
+                };
                 self.sessions().store_pending(next);
                 Ok(SignerResponse::Stepped { message: Bytes(broadcast), private_messages })
             }
@@ -384,7 +401,12 @@ impl Signer {
                 return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_repeated(*signer));
             }
         }
-        let private_messages = self.decrypt_messages(&context, waiting.sent, messages.encrypted)?;
+        let private_messages = self.decrypt_messages(
+            &waiting.stored.channels,
+            &context,
+            waiting.sent,
+            messages.encrypted,
+        )?;
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
@@ -394,10 +416,7 @@ impl Signer {
 
     /// Returns this signer's share of the key's current epoch, which is decrypted once and then
     /// cached.
-    pub(super) fn share(
-        &self,
-        active: &ActiveKey,
-    ) -> Result<Arc<dyn KeyShare>, SignerRequestError> {
+    pub(super) fn share(&self, active: &ActiveKey) -> Result<Arc<StoredShare>, SignerRequestError> {
         let key = active.plan.key;
         let epoch = active.epoch;
         let mut sessions = self.sessions();
@@ -407,17 +426,18 @@ impl Signer {
             return Ok(Arc::clone(share));
         }
         let name = self.share_name(key, epoch);
-        let share = name
+        let stored = name
             .load(&self.sealer, &self.directory, active.plan.protocol)
+            .map(Arc::new)
             .map_err(|error| self.share_load_error(name, error))?;
-        if share.public_key_package() != active.public_package.as_slice()
-            || active.index_of(self.id) != Some(share.participant())
+        if stored.share.public_key_package() != active.public_package.as_slice()
+            || active.index_of(self.id) != Some(stored.share.participant())
         {
             return Err(corrupt(reasons::signer_key_differs_from_log(key)));
         }
         // Replaces the share of the previous epoch.
-        sessions.shares.insert(key, (epoch, Arc::clone(&share)));
-        Ok(share)
+        sessions.shares.insert(key, (epoch, Arc::clone(&stored)));
+        Ok(stored)
     }
 }
 

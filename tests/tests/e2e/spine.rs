@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use k256::elliptic_curve::sec1::ToEncodedPoint as _;
 use serde_json::{Value, json};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{Payment, amounts, fresh_key, text};
 use strongroom_secrets::{Sealer, read_secret};
+use strongroom_signer::shares::ShareName;
 
 /// A secret to search for in places where it must not appear: where it is stored, and its bytes.
 type Canary = (String, Vec<u8>);
@@ -64,24 +64,15 @@ pub(crate) fn shares(signer: &SignerProcess) -> Vec<Opened> {
         let name = path.file_name().unwrap().to_str().unwrap();
         let name = name.strip_prefix("share-").and_then(|name| name.strip_suffix(".sealed"));
         let Some((key, epoch)) = name.and_then(|name| name.rsplit_once('-')) else { continue };
-        let protocol = strongroom_domain::key::Protocol::FrostSecp256k1Tr.name();
-        let context = format!(
-            "strongroom/share/v1 protocol:{protocol} key:{key} signer:{} epoch:{epoch}",
-            signer.id
-        );
-        let opened = sealer.open_file(&path, &context).unwrap();
-        // FROST's package contains the participant's identifier as a scalar, the share, and the
-        // share's public key.
-        let bytes = opened.expose();
-        let mut participant = [0; 32];
-        participant[30..].copy_from_slice(&bytes[..2]);
-        let at = bytes.windows(32).position(|window| window == participant).unwrap() + 32;
-        let share = &bytes[at..at + 32];
-        let secret = k256::SecretKey::from_slice(share).unwrap();
-        let public = secret.public_key().to_encoded_point(true);
-        assert_eq!(bytes[at + 32..at + 65], *public.as_bytes(), "the share is somewhere else");
-        let number = u16::from_be_bytes([bytes[0], bytes[1]]);
-        shares.push(Opened { file: path, participant: number, share: share.to_vec() });
+        let name = ShareName {
+            key: key.parse().unwrap(),
+            signer: signer.id.parse().unwrap(),
+            epoch: epoch.parse().unwrap(),
+        };
+        let protocol = strongroom_domain::key::Protocol::FrostSecp256k1Tr;
+        let opened = name.load(&sealer, &signer.data, protocol).unwrap().share;
+        let share = opened.signing_share().expose().to_vec();
+        shares.push(Opened { file: path, participant: opened.participant(), share });
     }
     shares
 }

@@ -81,7 +81,7 @@ impl Scenario for Ceremony {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        let by_each = [("key.round_published", 2), ("key.confirmed", 2)];
+        let by_each = [("key.round_published", 4), ("key.confirmed", 2)];
         log.assert_counts(&by_each).await;
         log.assert_counts(&[("key.activated", 1), ("key.proven", 1)]).await;
     }

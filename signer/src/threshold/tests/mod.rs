@@ -17,7 +17,10 @@ use strongroom_secrets::{DurableFileError, SealError, Sealer, Secret};
 use tempfile::tempdir;
 
 use super::{CeremonyInput, MAX_PAYLOADS, PROTOCOLS, RoundError, SigningPayload};
-use crate::shares::{ShareError, ShareName};
+use crate::{
+    channel::{ChannelKey, Channels},
+    shares::{ShareError, ShareName, StoredShare},
+};
 use harness::{
     Protocol, ShareChangeSpec, Shares, Wire, change, combined, generate, honest, name, plan,
     session, sign, successes, two_of_three,
@@ -123,12 +126,18 @@ fn a_stored_share_opens_under_its_own_name_only() {
         let kind = protocol.protocol();
         let mut shares = two_of_three(protocol);
         let own = name(1, 1);
-        own.store(&sealer, path, kind, &*shares[&1]).unwrap();
+        let peers = [2, 3].map(|peer| (peer, ChannelKey::generate().public())).into();
+        let channels = Channels { own: ChannelKey::generate(), peers };
+        let stored = StoredShare { share: Arc::clone(&shares[&1]), channels };
+        own.store(&sealer, path, kind, &stored).unwrap();
         assert!(matches!(
-            own.store(&sealer, path, kind, &*shares[&1]),
+            own.store(&sealer, path, kind, &stored),
             Err(ShareError::Seal(SealError::Write(DurableFileError::Exists { .. })))
         ));
-        shares.insert(1, own.load(&sealer, path, kind).unwrap());
+        let loaded = own.load(&sealer, path, kind).unwrap();
+        assert_eq!(loaded.channels.own.public(), stored.channels.own.public());
+        assert_eq!(loaded.channels.peers, stored.channels.peers);
+        shares.insert(1, loaded.share);
         assert_signs(protocol, &shares, &[1, 3]);
         let others = [
             ShareName { key: uuid::Uuid::from_u128(2), ..own },

@@ -29,7 +29,7 @@ pub fn seal() -> Vec<u8> {
     from.seal(&to.public(), &context(), &Secret::new(MESSAGE.to_vec())).unwrap()
 }
 
-/// Tries the input as a public sealing key and as a ciphertext. Returns whether it decrypted.
+/// Tries the input as a public channel key and as a ciphertext. Returns whether it decrypted.
 pub(super) fn open(bytes: &[u8]) -> bool {
     let [from, to] = keys();
     if let Ok(public) = ChannelPublicKey::from_bytes(bytes) {

@@ -15,7 +15,7 @@ use strongroom_sandbox::journey::TIMEOUT;
 const POINTS: [(&str, usize); 4] = [
     ("key.change_approved", 1),
     ("key.round_published", 1),
-    ("key.round_published", 3),
+    ("key.round_published", 6),
     ("key.epoch_confirmed", 1),
 ];
 

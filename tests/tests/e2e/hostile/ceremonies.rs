@@ -5,7 +5,7 @@
 //! In a ceremony, participants publish messages in the log, and send each other private messages,
 //! which the server relays. `catalog/rounds.rs` has the responses that signers must give.
 
-use strongroom_domain::key::Protocol;
+use strongroom_domain::key::{Key, Protocol};
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
 use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
@@ -124,30 +124,36 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let spare = cluster.request_key(protocol, &PARTICIPANTS, true);
         let none = Bytes::default();
         let work = SessionPurpose::Ceremony { key: forged };
-        let (mut messages, _) =
-            cluster.round(&PARTICIPANTS, work, &none, 1, &ProtocolMessages::default());
-        // The first signer's message is one that the server got for another key.
-        let SignerResponse::CeremonyStepped { published: Some(other), .. } =
-            cluster.starts(0, spare)
-        else {
-            panic!()
-        };
-        messages.broadcasts[0].message = other.package;
-        cluster.publish(forged, 1, &messages);
-        let response = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
+        let first = ProtocolMessages::default();
+        let (keys, _) = cluster.round(&PARTICIPANTS, work, &none, 1, &first);
+        cluster.publish(forged, 1, &keys);
+        // The first signer's channel keys are those that it generated for another key.
+        let spare_work = SessionPurpose::Ceremony { key: spare };
+        let (mut spare_keys, _) = cluster.round(&PARTICIPANTS, spare_work, &none, 1, &first);
+        spare_keys.broadcasts[0] = keys.broadcasts[0].clone();
+        cluster.publish(spare, 1, &spare_keys);
+        assert_response("key-round-one-that-is-not-its-own", &round(&cluster, 0, spare, 2, first));
+        // The same for the protocol's own first message.
+        let third = cluster.request_key(protocol, &PARTICIPANTS, true);
+        cluster.dealt(third);
+        let Key::Ceremony(third) = &cluster.ledger.state.keys[&third] else { panic!() };
+        let (mut messages, _) = cluster.round(&PARTICIPANTS, work, &none, 2, &keys);
+        messages.broadcasts[0].message = third.rounds[&2][&cluster.id(0)].clone();
+        cluster.publish(forged, 2, &messages);
+        let response = round(&cluster, 0, forged, 3, cluster.messages_for(0, &messages));
         assert_response("key-round-one-that-is-not-its-own", &response);
         cluster.pays(&wallet);
         // The others continue without the first signer's messages.
-        let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 2, &messages);
-        cluster.publish(forged, 2, &after);
-        let response = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
+        let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 3, &messages);
+        cluster.publish(forged, 3, &after);
+        let response = round(&cluster, 2, forged, 4, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
         if has_only_private_messages {
             assert_response("key-round-three-without-cheated-ones-private-message", &response);
         } else {
             assert!(
                 matches!(response, SignerResponse::Refused(_)),
-                "the log lacks its second round: {response:?}"
+                "the log lacks its third round: {response:?}"
             );
         }
         cluster.pays(&wallet);

@@ -9,12 +9,8 @@ use strongroom_domain::{
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
 use strongroom_domain_testkit::names::clock;
-use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Secret;
-use strongroom_signer::{
-    channel::{ChannelPublicKey, MessageContext},
-    identity::Identity,
-};
+use strongroom_signer::channel::{Channels, MessageContext};
 use uuid::Uuid;
 
 use super::{
@@ -25,11 +21,6 @@ use super::{
 
 const HONEST: usize = 0;
 const CHEAT: usize = 1;
-
-/// Returns the keys of a signer whose host is compromised.
-fn identity(cluster: &Cluster, signer: usize) -> Identity {
-    Identity::open_under(&cluster.signers[signer].data, &quick_key()).unwrap().0
-}
 
 /// Changes one byte inside an encrypted message and encrypts it again with the sender's key.
 fn cheated(
@@ -53,18 +44,15 @@ fn cheated(
         sender: private_message.sender.0,
         receiver: private_message.receiver.0,
     };
-    let honest = identity(cluster, HONEST);
-    let cheat = identity(cluster, CHEAT);
-    let public = |identity: &Identity| -> ChannelPublicKey { identity.sealing().public() };
-    // The cheater knows what it sent. Here the test recovers it with the receiver's key.
-    let opened = honest
-        .sealing()
-        .open(&public(&cheat), &head, private_message.ciphertext.as_slice())
-        .unwrap();
+    let key = cluster.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
+    let Channels { own, peers } = cluster.stolen_share(CHEAT, key).channels;
+    let honest = &peers[&1];
+    // A box opens in both directions.
+    let opened = own.open(honest, &head, private_message.ciphertext.as_slice()).unwrap();
     let mut bytes = opened.expose().to_vec();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    let sealed = cheat.sealing().seal(&public(&honest), &head, &Secret::new(bytes)).unwrap();
+    let sealed = own.seal(honest, &head, &Secret::new(bytes)).unwrap();
     PrivateMessage { ciphertext: Bytes(sealed), ..private_message.clone() }
 }
 

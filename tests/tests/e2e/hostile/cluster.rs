@@ -12,7 +12,11 @@ use strongroom_domain::{
     transfer::AttemptSigned,
 };
 use strongroom_domain_testkit::{TestLedger, builders::log_id};
-use strongroom_signer::identity::Identity;
+use strongroom_sandbox::custodian::quick_key;
+use strongroom_signer::{
+    identity::Identity,
+    shares::{ShareName, StoredShare},
+};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, ledger_for};
 use strongroom_transport::TlsKey;
 use tempfile::TempDir;
@@ -80,6 +84,15 @@ impl Cluster {
     /// The keys of a signer whose host is compromised.
     pub(super) fn stolen_identity(&self, signer: usize) -> &Identity {
         if signer == OFFLINE { &self.offline.identity } else { &self.signers[signer].identity }
+    }
+
+    /// The file with a key's current share, from a signer whose host is compromised.
+    pub(super) fn stolen_share(&self, signer: usize, key: KeyId) -> StoredShare {
+        let active = self.ledger.state.keys[&key].existing().unwrap();
+        let data = &self.signers[signer].data;
+        let (_, sealer) = Identity::open_under(data, &quick_key()).unwrap();
+        let name = ShareName { key: key.0, signer: self.id(signer).0, epoch: active.epoch };
+        name.load(&sealer, data, active.plan.protocol).unwrap()
     }
 
     /// The index of this signer.

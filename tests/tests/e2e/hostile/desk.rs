@@ -166,7 +166,7 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
     let key = wallet.key;
     let work = SessionPurpose::Change { key, epoch };
     let mut private_messages: Vec<PrivateMessage> = Vec::new();
-    for round in 1..=4 {
+    for round in 1..=5 {
         let mut next = Vec::new();
         let mut published = Vec::new();
         let mut confirmed = Vec::new();

@@ -68,6 +68,8 @@ mod own_time;
 mod passkeys;
 // Rights that were never granted.
 mod powers;
+// Recorded ceremonies, and signers' disks that are stolen later.
+mod recordings;
 // Proofs for another key, epoch or purpose.
 mod proofs;
 // A signer that is killed at every step.

@@ -74,15 +74,15 @@ fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
 
 #[test]
 fn frost_ceremonies_with_a_killed_participant_make_every_key_once() {
-    every_key_is_made_once(Protocol::FrostSecp256k1Tr, 3);
+    every_key_is_made_once(Protocol::FrostSecp256k1Tr, 4);
 }
 
 #[test]
 fn ed25519_ceremonies_with_a_killed_participant_make_every_key_once() {
-    every_key_is_made_once(Protocol::FrostEd25519, 3);
+    every_key_is_made_once(Protocol::FrostEd25519, 4);
 }
 
 #[test]
 fn ecdsa_ceremonies_with_a_killed_participant_make_every_key_once() {
-    every_key_is_made_once(Protocol::Dkls23Secp256k1, 4);
+    every_key_is_made_once(Protocol::Dkls23Secp256k1, 5);
 }

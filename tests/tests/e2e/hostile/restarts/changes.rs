@@ -18,7 +18,7 @@ use super::{SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
     /// Approves a key change and returns its epoch.
-    pub(super) fn agree_to(&mut self, change: KeyChange) -> u32 {
+    pub(in crate::hostile) fn agree_to(&mut self, change: KeyChange) -> u32 {
         let key = change.key;
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = self.ledger.now.plus_seconds(86_400);
@@ -121,7 +121,7 @@ pub(super) fn refresh(cluster: &Cluster, key: KeyId) -> KeyChange {
 fn frost_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.change_by_change(&wallet, 3, |cluster| refresh(cluster, wallet.key));
+    cluster.change_by_change(&wallet, 4, |cluster| refresh(cluster, wallet.key));
     let now = cluster.renewed(&wallet);
     cluster.pays(&now);
 }
@@ -131,7 +131,7 @@ fn frost_refreshes_with_a_killed_participant_end_in_one_epoch() {
 fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.change_by_change(&wallet, 3, |cluster| {
+    cluster.change_by_change(&wallet, 4, |cluster| {
         let lost = cluster.id(2);
         KeyChange {
             key: wallet.key,
@@ -152,7 +152,7 @@ fn ecdsa_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let network = Network::ETHEREUM_DEV;
     let wallet =
         cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &SIGNERS);
-    cluster.change_by_change(&wallet, 4, |cluster| refresh(cluster, wallet.key));
+    cluster.change_by_change(&wallet, 5, |cluster| refresh(cluster, wallet.key));
     let now = cluster.renewed(&wallet);
     cluster.pays(&now);
 }

@@ -60,7 +60,7 @@ fn whole_life(cluster: &mut Cluster) -> TestWallet {
     proven_wallet(cluster);
     let request = refresh(cluster, frost.key);
     let epoch = cluster.agree_to(request);
-    cluster.changes(frost.key, epoch, 3, None).unwrap();
+    cluster.changes(frost.key, epoch, 4, None).unwrap();
     let frost = cluster.renewed(&frost);
     cluster.pays(&frost);
     change_policy(&mut cluster.ledger, |_| ());

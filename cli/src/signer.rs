@@ -152,7 +152,6 @@ fn read_enrollment(path: &Path) -> Result<Value> {
     Ok(json!({
         "id": field("signer")?,
         "identity_key": field("identity_key")?,
-        "sealing_key": field("sealing_key")?,
         "witness_key": fields.get("witness_key"),
         "label": field("name")?,
         "running": fields.get("running"),

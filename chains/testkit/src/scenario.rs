@@ -142,7 +142,6 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
     let signers = (1..=4).map(|n| Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
-        sealing_key: Bytes(vec![7; 32]),
         link: link(&witness_secret(n)),
         ..simulated_signer(n)
     });

@@ -54,7 +54,7 @@ fn describe_origins(governance: &GovernanceConfig) -> Message {
 }
 
 fn describe_signer(signer: &Enrollment) -> Message {
-    let Enrollment { id, identity_key, sealing_key, link, label, running } = signer;
+    let Enrollment { id, identity_key, link, label, running } = signer;
     let link = match link {
         SignerConnectivity::Connected { witness_key } => phrase!("  witness {}", witness_key),
         SignerConnectivity::Offline => phrase!("  offline"),
@@ -62,7 +62,6 @@ fn describe_signer(signer: &Enrollment) -> Message {
     Message::default()
         .line(phrase!("signer {}", id))
         .line(phrase!("  identity {}", identity_key))
-        .line(phrase!("  sealing {}", sealing_key))
         .lines(running.iter().map(|running| phrase!("  says it runs {}", describe_build(running))))
         .line(link)
         .lines(label.iter().map(|label| phrase!("  known as {}", label)))

@@ -27,7 +27,7 @@ impl Enrollment {
     /// Returns the fingerprint of this signer's enrollment file, which covers its ID and all its
     /// keys.
     pub fn fingerprint(&self) -> String {
-        let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
+        let mut public_keys = vec![self.identity_key.as_slice()];
         if let SignerConnectivity::Connected { witness_key } = &self.link {
             public_keys.push(witness_key.as_slice());
         }
@@ -98,13 +98,12 @@ mod tests {
         let enrollment = Enrollment {
             id: SignerId(Uuid::from_u128(1)),
             identity_key: Bytes(vec![2; 32]),
-            sealing_key: Bytes(vec![3; 32]),
             link: SignerConnectivity::Connected { witness_key: Bytes(vec![5; 32]) },
             label: None,
             running: None,
         };
         // Computed with Python's hashlib.
-        assert_eq!(enrollment.fingerprint(), "56801 24372 58626 55120");
+        assert_eq!(enrollment.fingerprint(), "45302 94453 34973 08146");
     }
 
     #[test]

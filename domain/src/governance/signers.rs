@@ -4,7 +4,7 @@
 //! witness, or *offline* (air-gapped). After genesis, a quorum enrolls and retires signers. The
 //! caller must check that a signer holds no key before retiring it.
 
-use super::{ActiveGovernance, invalid};
+use super::ActiveGovernance;
 use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, reasons, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
@@ -47,8 +47,6 @@ pub struct Enrollment {
     pub id: SignerId,
     /// The Ed25519 public key that verifies the signer's messages and TLS handshakes.
     pub identity_key: Bytes,
-    /// The X25519 public key to which other signers encrypt their private ceremony messages.
-    pub sealing_key: Bytes,
     /// Whether the signer is connected or air-gapped.
     pub link: SignerConnectivity,
     /// The signer's initial label. Later changes are in [`crate::labels`].
@@ -77,7 +75,6 @@ pub enum SignerConnectivity {
 struct EnrollmentJson {
     id: SignerId,
     identity_key: Bytes,
-    sealing_key: Bytes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     witness_key: Option<Bytes>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,20 +92,20 @@ impl SignerConnectivity {
 
 impl From<EnrollmentJson> for Enrollment {
     fn from(json: EnrollmentJson) -> Self {
-        let EnrollmentJson { id, identity_key, sealing_key, label, running, .. } = json;
+        let EnrollmentJson { id, identity_key, label, running, .. } = json;
         let link = SignerConnectivity::new(json.witness_key);
-        Self { id, identity_key, sealing_key, link, label, running }
+        Self { id, identity_key, link, label, running }
     }
 }
 
 impl From<Enrollment> for EnrollmentJson {
     fn from(enrollment: Enrollment) -> Self {
-        let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
+        let Enrollment { id, identity_key, link, label, running } = enrollment;
         let witness_key = match link {
             SignerConnectivity::Connected { witness_key } => Some(witness_key),
             SignerConnectivity::Offline => None,
         };
-        Self { id, identity_key, sealing_key, witness_key, label, running }
+        Self { id, identity_key, witness_key, label, running }
     }
 }
 
@@ -139,14 +136,6 @@ impl ActiveGovernance {
     pub(crate) fn with_signer_change(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;
-        if let SignerChange::Enroll(enrollment) = change {
-            let shares_key = |other: &&Enrollment| {
-                other.id != enrollment.id && other.sealing_key == enrollment.sealing_key
-            };
-            if let Some(other) = next.signers.values().find(shares_key) {
-                return invalid(reasons::sealing_key_reused(other.id));
-            }
-        }
         next.check_witnesses()?;
         next.check()?;
         Ok(next)

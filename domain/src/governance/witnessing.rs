@@ -213,10 +213,6 @@ impl ActiveGovernance {
     /// Checks that the keys of the signers, the outside witnesses and the log are valid and
     /// distinct. One key under two names would count as two witnesses.
     pub(super) fn check_witnesses(&self) -> Result<(), Refusal> {
-        let has_wrong_length = |signer: &&Enrollment| signer.sealing_key.array::<32>().is_none();
-        if let Some(signer) = self.signers.values().find(has_wrong_length) {
-            return invalid(reasons::sealing_key_length_invalid(signer.id));
-        }
         let ed25519_keys =
             self.signer_keys().chain([&self.log_key]).chain(self.witnessing.ed25519());
         let mut seen = BTreeSet::new();

@@ -130,8 +130,6 @@ crate::define_reasons! {
     policy_quorum_too_weak(approvals: usize, required: usize) =
         "changing the policy would take {approvals} approvals, but some transfers take {required}",
         next "Raise the `policy` quorum to at least {required} approvals";
-    sealing_key_reused(signer: SignerId) =
-        "signer {signer} already has this sealing key";
     signer_already_enrolled(signer: SignerId) =
         "signer {signer} is already enrolled";
     signer_not_enrolled(signer: SignerId) =
@@ -151,8 +149,6 @@ crate::define_reasons! {
         "the key {name} can't be used to verify checkpoints";
     witness_policy_invalid() =
         "the enrolled witnesses don't form a valid witness policy";
-    sealing_key_length_invalid(signer: SignerId) =
-        "the sealing key of signer {signer} must be 32 bytes long";
     ed25519_key_invalid_or_reused(key: &str) =
         "{key} is not an Ed25519 public key, or is used more than once";
     log_is_own_witness() =

@@ -129,13 +129,11 @@ pub fn link(witness: &SigningKey) -> SignerConnectivity {
     SignerConnectivity::Connected { witness_key: public(witness) }
 }
 
-/// The enrollment of the simulated [`signer`] `n`. Its identity and witness keys are real, but its
-/// sealing key is a placeholder.
+/// The enrollment of the simulated [`signer`] `n`. Its identity and witness keys are real.
 pub fn simulated_signer(n: u8) -> Enrollment {
     Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
-        sealing_key: Bytes(vec![n; 32]),
         link: link(&witness_key_of(n)),
         label: None,
         running: None,

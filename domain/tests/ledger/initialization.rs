@@ -82,7 +82,6 @@ fn an_inconsistent_governance_config_is_refused() {
     refused(changed(|c| c.policy.version = 2), invalid);
     refused(changed(|c| c.log_key = c.signers[0].identity_key.clone()), invalid);
     refused(changed(|c| c.log_key = Bytes(vec![0; 31])), invalid);
-    refused(changed(|c| c.signers[1].sealing_key = Bytes(vec![1; 31])), invalid);
     refused(changed(|c| c.log_key_ml_dsa_44 = Bytes(vec![1; 1311])), invalid);
     let cosigns_with = |witness_key| SignerConnectivity::Connected { witness_key };
     refused(changed(|c| c.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
@@ -126,7 +125,6 @@ fn users_need_a_role_for_everything_they_do() {
     let governance = ledger.state.governance.in_force().unwrap();
     assert!(governance.require_role(ANN, Role::Initiator).is_ok());
     assert_eq!(governance.users[&BEN].approval_keys.len(), 1);
-    assert_eq!(governance.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
 }
 
 /// A signer that cosigns both sides of a fork could use its key share in both. Two conflicting

@@ -91,7 +91,6 @@ fn enrollment(n: u8) -> Enrollment {
     Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
-        sealing_key: Bytes(vec![n; 32]),
         link: link(&witness_key_of(n + 10)),
         label: None,
         running: None,

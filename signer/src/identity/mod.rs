@@ -1,7 +1,7 @@
 //! A signer's long-term identity: its ID and its own keys, as opposed to wallet keys.
 //!
-//! The *identity key* signs the signer's messages and TLS handshakes, the *sealing key* encrypts
-//! messages between signers, and the *witness key* cosigns checkpoints of the log. The identity is
+//! The *identity key* signs the signer's messages and TLS handshakes, and the *witness key* cosigns
+//! checkpoints of the log. Neither decrypts anything (see [`crate::channel`]). The identity is
 //! created during setup and unlocked at each start; all secrets are encrypted at rest. Its public
 //! half is the [`Enrollment`], which users add to the governance configuration.
 
@@ -30,7 +30,7 @@ use strongroom_transport::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::{channel::ChannelKey, pinned::TrustAnchor};
+use crate::pinned::TrustAnchor;
 
 /// The encrypted file that holds all of the identity's secrets.
 pub(crate) const FILE: &str = "identity.sealed";
@@ -52,8 +52,6 @@ pub struct Enrollment {
     pub name: String,
     /// Ed25519 public key in hexadecimal. Verifies the signer's messages and TLS handshakes.
     pub identity_key: String,
-    /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
-    pub sealing_key: String,
     /// The build that wrote the file. Excluded from the fingerprint, which therefore survives
     /// upgrades.
     pub running: Option<SignerBuild>,
@@ -69,7 +67,6 @@ impl Enrollment {
         let enrollment: governance::Enrollment = serde_json::from_value(serde_json::json!({
             "id": self.signer,
             "identity_key": self.identity_key,
-            "sealing_key": self.sealing_key,
             "witness_key": link.map(|link| &link.witness_key),
         }))?;
         Ok(enrollment.fingerprint())
@@ -113,7 +110,6 @@ pub enum IdentityError {
 pub struct Identity {
     signer: Uuid,
     identity_key: SigningKey,
-    sealing: ChannelKey,
     witness: SigningKey,
     /// For an air-gapped signer, the BIP 39 seed from which all its keys are derived.
     seed: Option<Secret>,
@@ -142,7 +138,6 @@ impl Identity {
         let identity = Self {
             signer: Uuid::now_v7(),
             identity_key: SigningKey::generate(&mut OsRng),
-            sealing: ChannelKey::generate(),
             witness: SigningKey::generate(&mut OsRng),
             seed: None,
         };
@@ -175,7 +170,6 @@ impl Identity {
         Some(Self {
             signer: Uuid::new_v8(*public.first_chunk::<16>()?),
             identity_key,
-            sealing: ChannelKey::from_bytes(key(1)?.expose()).ok()?,
             witness: SigningKey::from_bytes(key(2)?.expose().first_chunk::<32>()?),
             seed: Some(seed),
         })
@@ -200,7 +194,6 @@ impl Identity {
             signer: self.signer,
             name: name.to_owned(),
             identity_key: hex::encode(self.identity_key()),
-            sealing_key: hex::encode(self.sealing.public().to_bytes()),
             running,
             link,
         };
@@ -232,11 +225,6 @@ impl Identity {
     /// Returns the signer's ID.
     pub fn signer(&self) -> Uuid {
         self.signer
-    }
-
-    /// Returns the key for exchanging encrypted messages with other signers.
-    pub fn sealing(&self) -> &ChannelKey {
-        &self.sealing
     }
 
     /// Returns the Ed25519 public key that verifies this signer's messages.
@@ -303,19 +291,14 @@ impl Identity {
         listening(&key, move |shown| is_pinned(TlsPublicKey(shown)))
     }
 
-    /// Serializes the secrets: ID (16 bytes) ‖ identity key seed (32) ‖ X25519 key (32) ‖ witness
+    /// Serializes the secrets: ID (16 bytes) ‖ identity key seed (32) ‖ witness
     /// key seed (32). For an air-gapped signer, only the BIP 39 seed.
     fn to_secret(&self) -> Secret {
         if let Some(seed) = &self.seed {
             return Secret::new(seed.expose().to_vec());
         }
-        let sealing = self.sealing.to_secret();
-        let parts: [&[u8]; 4] = [
-            self.signer.as_bytes(),
-            self.identity_key.as_bytes(),
-            sealing.expose(),
-            self.witness.as_bytes(),
-        ];
+        let parts: [&[u8]; 3] =
+            [self.signer.as_bytes(), self.identity_key.as_bytes(), self.witness.as_bytes()];
         Secret::new(parts.concat())
     }
 
@@ -326,12 +309,10 @@ impl Identity {
         }
         let (signer, rest) = secret.split_first_chunk::<16>()?;
         let (identity_key, rest) = rest.split_first_chunk::<32>()?;
-        let (sealing, rest) = rest.split_first_chunk::<32>()?;
         let witness = rest.try_into().ok()?;
         Some(Self {
             signer: Uuid::from_bytes(*signer),
             identity_key: SigningKey::from_bytes(identity_key),
-            sealing: ChannelKey::from_bytes(sealing).ok()?,
             witness: SigningKey::from_bytes(witness),
             seed: None,
         })

@@ -1,4 +1,4 @@
-//! Tests the signer's long-term identity (its ID and its identity, sealing and witness keys): it is
+//! Tests the signer's long-term identity (its ID and its identity and witness keys): it is
 //! created once, opens only with its passphrase, and leaves no secret on disk in plaintext.
 //!
 //! The *enrollment* is the identity's public half, which users add to the governance configuration.
@@ -26,7 +26,6 @@ fn an_identity_opens_with_its_enrolled_keys() {
 
     let (identity, _) = Identity::open(&directory, &passphrase()).unwrap();
     assert_eq!(identity.signer(), enrollment.signer);
-    assert_eq!(hex::encode(identity.sealing().public().to_bytes()), enrollment.sealing_key);
     let link = enrollment.link.unwrap();
     assert_eq!(hex::encode(identity.witness_key()), link.witness_key);
     let key: [u8; 32] = hex::decode(&enrollment.identity_key).unwrap().try_into().unwrap();
@@ -74,12 +73,7 @@ fn files_are_private_and_encrypted() {
     let directory = home.path().join("signer");
     Identity::create(&directory, "a", &passphrase()).unwrap();
     let (identity, _) = Identity::open(&directory, &passphrase()).unwrap();
-    let sealing = identity.sealing().to_secret();
-    let secrets = [
-        identity.identity_key.to_bytes().to_vec(),
-        sealing.expose().to_vec(),
-        identity.witness.to_bytes().to_vec(),
-    ];
+    let secrets = [identity.identity_key.to_bytes().to_vec(), identity.witness.to_bytes().to_vec()];
     for entry in fs::read_dir(&directory).unwrap() {
         let path = entry.unwrap().path();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
@@ -103,7 +97,7 @@ fn a_truncated_identity_is_malformed() {
         Identity::open(home.path(), &passphrase()).err()
     };
     // Correctly encrypted, so it is the parser that has to reject the short plaintext.
-    assert!(matches!(reopen_with(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));
+    assert!(matches!(reopen_with(&whole.expose()[..79]), Some(IdentityError::Malformed { .. })));
     assert!(reopen_with(whole.expose()).is_none());
 }
 

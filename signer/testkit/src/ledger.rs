@@ -36,7 +36,6 @@ pub fn enrollment(file: &identity::Enrollment) -> Enrollment {
     Enrollment {
         id: SignerId(file.signer),
         identity_key: file.identity_key.parse().unwrap(),
-        sealing_key: file.sealing_key.parse().unwrap(),
         link: file.link.as_ref().map_or(SignerConnectivity::Offline, |link| {
             SignerConnectivity::Connected { witness_key: link.witness_key.parse().unwrap() }
         }),

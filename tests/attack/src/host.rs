@@ -74,7 +74,6 @@ impl SimulatedSigner {
         let enrollment = Enrollment {
             id: SignerId(identity.signer),
             identity_key: identity.identity_key.parse().unwrap(),
-            sealing_key: identity.sealing_key.parse().unwrap(),
             link: SignerConnectivity::Connected { witness_key },
             label: None,
             running: None,

@@ -49,7 +49,6 @@ impl NewSigner {
         Enrollment {
             id: SignerId(identity.signer()),
             identity_key: Bytes(identity.identity_key().to_vec()),
-            sealing_key: Bytes(identity.sealing().public().to_bytes().to_vec()),
             link: SignerConnectivity::Connected {
                 witness_key: Bytes(identity.witness_key().to_vec()),
             },

@@ -70,7 +70,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
 
 /// Builds the approval message for enrolling a signer.
 fn enrollment_message(enrollment: &Enrollment) -> Message {
-    let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
+    let Enrollment { id, identity_key, link, label, running } = enrollment;
     let (title, witness_key) = match link {
         SignerConnectivity::Connected { witness_key } => {
             ("ENROLL A SIGNER that may hold keys, and cosigns the log", Some(witness_key))
@@ -84,7 +84,6 @@ fn enrollment_message(enrollment: &Enrollment) -> Message {
         .field("Signer:", id)
         .field("Signs with:", identity_key)
         .fields("Cosigns with:", witness_key)
-        .field("Sealed to:", sealing_key)
         .fields("Known as:", label)
         .fields("Says it runs:", running.as_ref().map(describe_build))
 }

@@ -193,7 +193,6 @@ pub(crate) struct SignerKeys {
     pub(crate) signer: SignerId,
     name: Label,
     identity_key: Bytes,
-    sealing_key: Bytes,
     running: Option<SignerBuild>,
     witness_key: Option<Bytes>,
 }
@@ -276,7 +275,6 @@ fn read_enrollment(path: &Path) -> Result<Enrollment> {
     Ok(Enrollment {
         id: file.signer,
         identity_key: file.identity_key,
-        sealing_key: file.sealing_key,
         link: SignerConnectivity::new(file.witness_key),
         label: Some(file.name),
         running: file.running,

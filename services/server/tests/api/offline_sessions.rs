@@ -22,9 +22,8 @@ const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";
 /// Has a quorum enroll an air-gapped signer.
 async fn enroll(home: &ServerHome, server: &Running) {
     let identity_key = hex::encode(seeded(110).verifying_key().to_bytes());
-    let sealing_key = "7a".repeat(32);
     let enroll = json!({
-        "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key, "label": "vault-1",
+        "id": SIGNER, "identity_key": identity_key, "label": "vault-1",
     });
     let request = json!({ "subject": { "signers": { "enroll": enroll } } });
     let response = server.post(&home.token("ian"), "/approvals", "s", &request).await;

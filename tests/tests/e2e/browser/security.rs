@@ -84,8 +84,7 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
     let client = desk.initiator();
     let signer = SignerId(Uuid::now_v7());
     let key = SigningKey::from_bytes(&[110; 32]);
-    let sealing_key = "7a".repeat(32);
-    let enroll = json!({ "id": signer, "identity_key": public(&key), "sealing_key": sealing_key });
+    let enroll = json!({ "id": signer, "identity_key": public(&key) });
     let proposal = json!({ "subject": { "signers": { "enroll": enroll } } });
     let request = client.post("/approvals", &proposal).ok();
     desk.approve(&text(&request, "id"));

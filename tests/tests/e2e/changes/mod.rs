@@ -121,7 +121,6 @@ fn enroll_signer(strongroom: &mut Deployment) -> usize {
     let change = json!({"subject": {"signers": {"enroll": {
         "id": value("signer"),
         "identity_key": value("identity_key"),
-        "sealing_key": value("sealing_key"),
         "witness_key": value("witness_key"),
     }}}});
     strongroom.desk.post_and_approve("/approvals", &change);

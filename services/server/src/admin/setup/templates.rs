@@ -248,7 +248,7 @@ mod tests {
             let hash = hex::encode([seed; 32]);
             let enrollment_file = if name.contains('-') {
                 json!({ "address": "localhost:3010", "signer": {
-                    "signer": id, "name": name, "identity_key": key(seed), "sealing_key": hash,
+                    "signer": id, "name": name, "identity_key": key(seed),
                     "witness_key": key(seed + 50),
                 }})
             } else {

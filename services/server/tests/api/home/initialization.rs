@@ -196,7 +196,6 @@ fn enrollment(number: u8) -> String {
         "signer": signer.id,
         "name": format!("signer-{number}"),
         "identity_key": hex::encode(signer.identity_key.0),
-        "sealing_key": hex::encode(signer.sealing_key.0),
         "witness_key": hex::encode(names::witness_key_of(number + 1).verifying_key().to_bytes()),
     })
     .to_string()

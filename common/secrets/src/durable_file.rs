@@ -89,7 +89,7 @@ pub(crate) fn write_durably_by(
 
 /// Removes the drafts that crashed writes to `path` left behind. No other process may write to
 /// `path` concurrently.
-pub(crate) fn remove_drafts(path: &Path) -> io::Result<()> {
+pub fn remove_drafts(path: &Path) -> io::Result<()> {
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
     let start = format!(".{}.", name.to_string_lossy());
     for entry in fs::read_dir(or_current_directory(directory))? {

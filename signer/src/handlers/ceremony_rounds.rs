@@ -15,8 +15,8 @@ use std::{
 
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, Refusal, SignerId,
-    key::Protocol,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId, State,
+    key::{Key, Protocol},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
     reasons,
 };
@@ -117,6 +117,18 @@ impl CeremonyTask {
 }
 
 impl Ceremonies {
+    /// Drops the ceremonies that the log has completed, retried or abandoned. An unfinished one
+    /// holds its ephemeral key and a copy of the old share, which must not outlive it.
+    pub(super) fn evict_ended(&mut self, state: &State) {
+        self.running.retain(|name, _| match state.keys.get(&KeyId(name.key)) {
+            Some(Key::Ceremony(ceremony)) => ceremony.epoch == name.epoch,
+            Some(Key::Active(active) | Key::Quarantined(active)) => {
+                active.change_in_progress(name.epoch).is_ok()
+            }
+            Some(Key::Unknown | Key::Requested(_) | Key::Failed) | None => false,
+        });
+    }
+
     /// Returns the state of a ceremony, creating it (and evicting another) if necessary.
     fn get(&mut self, name: ShareName) -> Arc<Mutex<RunningCeremony>> {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&name) {
@@ -144,7 +156,7 @@ impl RunningCeremony {
 }
 
 impl Signer {
-    fn ceremonies(&self) -> MutexGuard<'_, Ceremonies> {
+    pub(super) fn ceremonies(&self) -> MutexGuard<'_, Ceremonies> {
         self.ceremonies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -418,8 +430,8 @@ pub(super) enum CeremonyProgress {
 
 /// Converts a ceremony error.
 ///
-/// Every message is authenticated, so a culprit can be named. It isn't banned, though, because after
-/// a log rollback the server could replay a broadcast from an earlier run of the same epoch.
+/// Every message is authenticated, so a culprit can be named. It isn't banned, though, because
+/// after a log rollback the server could replay a broadcast from an earlier run of the same epoch.
 pub(super) fn ceremony_error(
     error: &RoundError,
     context: &SessionContext<'_>,
@@ -441,11 +453,38 @@ pub(super) fn ceremony_error(
 
 #[cfg(test)]
 mod tests {
-    use strongroom_domain::{Bytes, KeyId, SignerId, protocol::SessionPurpose};
+    use std::sync::Arc;
+    use strongroom_domain::{Bytes, Command, KeyId, SignerId, protocol::SessionPurpose};
+    use strongroom_domain_testkit::{
+        commands::frost_plan,
+        genesis::simulated_signer,
+        names::{any_failure, clock},
+    };
+    use strongroom_signer_testkit::{LedgerExt as _, ledger_for};
     use uuid::Uuid;
 
-    use super::CeremonyTask;
+    use super::{Ceremonies, CeremonyTask, ShareName};
     use crate::{dkls::Dkls23, threshold::tests::harness::name};
+
+    #[test]
+    fn an_abandoned_run_leaves_no_secrets_in_memory() {
+        let mut ledger = ledger_for((1..=3).map(simulated_signer).collect(), clock());
+        let plan = frost_plan();
+        let (key, proposal) = ledger.propose_key(plan.protocol, 2, plan.participants);
+        ledger.reach_quorum(proposal);
+        let mut ceremonies = Ceremonies::default();
+        let retry = Command::RetryCeremony { key, reason: any_failure() };
+        let fail = Command::FailCeremony { key, reason: any_failure() };
+        for (epoch, end) in [(1, retry), (2, fail)] {
+            let secrets =
+                Arc::downgrade(&ceremonies.get(ShareName { key: key.0, ..name(1, epoch) }));
+            ceremonies.evict_ended(&ledger.state);
+            assert!(secrets.upgrade().is_some());
+            ledger.run(end);
+            ceremonies.evict_ended(&ledger.state);
+            assert!(secrets.upgrade().is_none());
+        }
+    }
 
     #[test]
     fn a_repeated_ceremony_encrypts_for_another_session() {

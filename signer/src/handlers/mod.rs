@@ -341,8 +341,8 @@ impl Signer {
         }
     }
 
-    /// Verifies and applies new log entries, and evicts the in-memory state of the transfers that
-    /// they end.
+    /// Verifies and applies new log entries, and evicts the in-memory state of the transfers and
+    /// ceremonies that they end.
     fn extend(
         &self,
         entries: &[LogEntry],
@@ -359,6 +359,7 @@ impl Signer {
         }
         if let Ok(verified) = follower.verified() {
             *self.halt_view() = halts::HaltView::new(verified.state());
+            self.ceremonies().evict_ended(verified.state());
         }
         let arrivals = follower.unwritten_arrivals();
         drop(follower);

@@ -75,6 +75,8 @@ fn destroy(path: &Path) -> std::io::Result<bool> {
     file.write_all(&vec![0; usize::try_from(length).unwrap_or_default()])?;
     file.sync_all()?;
     drop(file);
+    // A crash during a restore or a reseal can leave a draft with the same share.
+    strongroom_secrets::remove_drafts(path)?;
     fs::remove_file(path)?;
     if let Some(directory) = path.parent() {
         fs::File::open(directory)?.sync_all()?;

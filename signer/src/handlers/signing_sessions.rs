@@ -90,10 +90,16 @@ impl Sessions {
         }
     }
 
-    /// Evicts a cached share whose file is being destroyed.
+    /// Evicts a cached share whose file is being destroyed, and the stalled sessions that hold a
+    /// copy of it.
     pub(super) fn evict_share(&mut self, key: KeyId, epoch: u32) {
         self.shares
             .retain(|opened_key, (opened_epoch, _)| (*opened_key, *opened_epoch) != (key, epoch));
+        for sessions in self.by_target.values_mut() {
+            sessions
+                .waiting
+                .take_if(|waiting| (waiting.active.plan.key, waiting.active.epoch) == (key, epoch));
+        }
     }
 
     fn has_begun(&self, target: Target, session: &Bytes) -> bool {

@@ -171,23 +171,25 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
 /// Each participant signs its part of the proof, and the log accepts the result.
 pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
+    let epoch = active.epoch;
     let log = cluster.ledger.state.governance.in_force().unwrap().log;
-    let text = approval_message::proof_of_possession(log, key, 1, &active.public_key);
+    let text = approval_message::proof_of_possession(log, key, epoch, &active.public_key);
     let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
-        let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
-        let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
+        let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch }, &SIGNERS);
+        let signed = cluster.combined(key, &[payload(active.plan.protocol, epoch, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]
     } else {
         let participant = cluster.index(active.plan.participants[0]);
-        match cluster.reader(participant).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
+        match cluster.reader(participant).ask(&step(key, epoch, &rounds::session(), 1, Vec::new()))
+        {
             SignerResponse::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         }
     };
-    verify_proof(&active, 1, &text, &signatures).unwrap();
-    cluster.ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
+    verify_proof(&active, epoch, &text, &signatures).unwrap();
+    cluster.ledger.run(Command::ProveKey { key, proven: Proven { epoch, signatures } });
     let now = cluster.ledger.state.keys[&key].active().unwrap();
-    assert_eq!(now.proof, PossessionStatus::Given { epoch: 1 });
+    assert_eq!(now.proof, PossessionStatus::Given { epoch });
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use crypto_box::{ChaChaBox, PublicKey, SecretKey, aead::Aead as _};
 use strongroom_domain::{
-    Bytes, Command, KeyId,
+    Bytes, Command, KeyId, Network,
     key::{Joining, KeyChange},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
@@ -14,6 +14,7 @@ use strongroom_signer::identity::Identity;
 
 use super::{
     cluster::Cluster,
+    proofs::proves,
     rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, SIGNERS, session},
 };
 
@@ -124,4 +125,27 @@ fn stolen_disks_decrypt_no_recorded_ceremony() {
         assert_eq!(old_session.len(), expected, "{name}");
         assert_eq!(loot.readable(&signing_messages(&cluster, key, 3)), expected, "{name}");
     }
+}
+
+#[test]
+fn an_old_share_survives_in_no_draft_or_stalled_session() {
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let key = wallet.key;
+    let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
+    let draft = share.with_file_name(format!(".share-{key}-1.sealed.0123456789abcdef.draft"));
+    std::fs::copy(&share, &draft).unwrap();
+    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, session());
+    let (stalled, _) = cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+
+    let helpers = wallet.signers.clone();
+    let epoch = cluster.agree_to(KeyChange { key, dropped: [].into(), joining: None, helpers });
+    super::desk::change(&mut cluster, &wallet, epoch);
+    proves(&mut cluster, key);
+
+    let (_, responses) = cluster.round(&[0], work, &session, 2, &stalled);
+    let [(_, SignerResponse::Refused(refusal))] = &responses[..] else { panic!("{responses:?}") };
+    assert_eq!(refusal.reason.code(), "mpc_session_round_unexpected");
+    assert!(!share.exists() && !draft.exists());
 }

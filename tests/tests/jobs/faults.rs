@@ -56,6 +56,8 @@ pub(crate) struct Faults {
     refuses_reserves: AtomicBool,
     /// The number of upcoming partial signatures of withdrawals that will be invalid.
     invalid_parts: AtomicUsize,
+    /// The round before which one signer restarts, once.
+    restart_round: Mutex<Option<u16>>,
 }
 
 impl Faults {
@@ -83,6 +85,15 @@ impl Faults {
 
     pub(crate) fn refuses_reserves(&self) -> bool {
         self.refuses_reserves.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn restart_signer_before(&self, round: u16) {
+        *self.restart_round.lock().unwrap() = Some(round);
+    }
+
+    /// Returns `true` if the signer that received this round must restart first.
+    pub(crate) fn restarts_signer(&self, round: u16) -> bool {
+        self.restart_round.lock().unwrap().take_if(|planned| *planned == round).is_some()
     }
 
     pub(crate) fn spoil_parts(&self, count: usize) {

@@ -4,9 +4,9 @@
 
 use super::cluster::{SignerCluster, proven_epoch};
 use super::faults::FaultyLog;
-use super::{Scenario, clock};
+use super::{Scenario, clock, simulate, until};
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::Worker;
 use strongroom_commands::{Bus, reasons};
@@ -84,6 +84,22 @@ impl Scenario for Ceremony {
         let by_each = [("key.round_published", 4), ("key.confirmed", 2)];
         log.assert_counts(&by_each).await;
         log.assert_counts(&[("key.activated", 1), ("key.proven", 1)]).await;
+    }
+}
+
+/// In round 4, the other participant has already stored and confirmed its share.
+#[test]
+fn a_key_is_generated_although_a_signer_restarts() {
+    for round in 2..=4 {
+        simulate(async {
+            let log = FaultyLog::new(&Arc::default());
+            let Ceremony { cluster, key } = Ceremony::prepare(&log).await;
+            log.faults.restart_signer_before(round);
+            let mut worker = Worker::new(&cluster.bus);
+            cluster.start(&cluster.bus, &mut worker);
+            until(&round, &worker.handle(), || proven_epoch(&cluster.bus, key) == Some(2)).await;
+            log.assert_counts(&[("key.ceremony_retried", 1), ("key.activated", 1)]).await;
+        });
     }
 }
 

@@ -9,7 +9,8 @@ use super::{clock, directory};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use strongroom_commands::{reasons, signers::SignerEndpoint};
 use strongroom_domain::governance::{Enrollment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
@@ -60,12 +61,7 @@ impl NewSigner {
     /// Opens it without a connection.
     pub(crate) fn open(self, genesis: Digest) -> (Signer, TempDir) {
         let Self { identity, sealer, home } = self;
-        let directory = home.path().to_owned();
-        let hsm = None;
-        let vault = None;
-        let kms = None;
-        let parts = SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock };
-        (Signer::open(parts).unwrap(), home)
+        (open(identity, sealer, home.path().to_owned(), genesis), home)
     }
 
     /// Starts it for the server with this key, and for the log with this first entry.
@@ -79,11 +75,39 @@ impl NewSigner {
         let tls =
             TlsAcceptor::from(self.identity.tls_config(move |shown| shown == server).unwrap());
         let (signer, home) = self.open(genesis);
-        let signer = Arc::new(signer);
+        let directory = home.path().to_owned();
+        let signer = Arc::new(Host { signer: Mutex::new(Some(signer)), directory, genesis });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, tls, signer, Arc::clone(faults)));
         RunningSigner { id, address, _directory: home }
+    }
+}
+
+fn open(identity: Identity, sealer: Sealer, directory: PathBuf, genesis: Digest) -> Signer {
+    let (hsm, vault, kms) = (None, None, None);
+    Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })
+        .unwrap()
+}
+
+/// A signer that can be restarted.
+struct Host {
+    signer: Mutex<Option<Signer>>,
+    directory: PathBuf,
+    genesis: Digest,
+}
+
+impl Host {
+    fn respond(&self, body: &[u8]) -> Vec<u8> {
+        self.signer.lock().unwrap().as_ref().unwrap().respond(body)
+    }
+
+    fn restart(&self) {
+        let mut signer = self.signer.lock().unwrap();
+        // Releases the journal's lock.
+        *signer = None;
+        let (identity, sealer) = Identity::open_under(&self.directory, &quick_key()).unwrap();
+        *signer = Some(open(identity, sealer, self.directory.clone(), self.genesis));
     }
 }
 
@@ -99,7 +123,7 @@ impl RunningSigner {
     }
 }
 
-async fn serve(listener: TcpListener, tls: TlsAcceptor, signer: Arc<Signer>, faults: Arc<Faults>) {
+async fn serve(listener: TcpListener, tls: TlsAcceptor, signer: Arc<Host>, faults: Arc<Faults>) {
     loop {
         let (socket, _) = listener.accept().await.unwrap();
         let tls = tls.clone();
@@ -114,7 +138,7 @@ async fn serve(listener: TcpListener, tls: TlsAcceptor, signer: Arc<Signer>, fau
 async fn converse(
     socket: TcpStream,
     tls: &TlsAcceptor,
-    signer: &Signer,
+    signer: &Host,
     faults: &Faults,
 ) -> Option<()> {
     // Otherwise a response can wait 40 ms, which is a long time for the simulated clock.
@@ -138,7 +162,7 @@ async fn converse(
     }
 }
 
-async fn respond(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8>, NoResponse> {
+async fn respond(frame: Frame, signer: &Host, faults: &Faults) -> Result<Vec<u8>, NoResponse> {
     let Frame { id, body } = frame;
     let request: SignerRequest = serde_json::from_slice(&body).unwrap();
     let responding = async { signer.respond(&body) };
@@ -164,6 +188,10 @@ async fn respond(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u
             // A flipped bit could cancel out with that of another signer.
             *message.0.last_chunk_mut().unwrap() = [7; 16];
             serde_json::to_vec(&response).unwrap()
+        }
+        SignerRequest::Step { round, .. } if faults.restarts_signer(round) => {
+            signer.restart();
+            return Err(NoResponse);
         }
         SignerRequest::BeginCeremony { .. }
         | SignerRequest::Abstain { .. }

@@ -103,12 +103,15 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     Ok(())
 }
 
-/// Records a participant's confirmation. The last one activates the key and fulfills the proposal.
+/// Records a participant's confirmation. The last one activates the key and fulfills the proposal,
+/// unless that also covers a wallet. It then stays approved until the key's proof of possession, so
+/// that its expiry ends a wallet whose key never signs.
 pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> DecisionResult {
     check_confirmation(state, id, &confirmed)?;
     check_trusted(state, [&confirmed.signer])?;
     let events = state.decide_key(id, key::Command::Confirm(confirmed))?;
     if let Key::Ceremony(ceremony) = state.key(id)
+        && !state.planned_wallets.contains_key(&id)
         && events.any(|event| matches!(event, Event::Key(KeyEvent::Activated(_))))
     {
         return Ok(events.and(proposal::fulfilled(ceremony.proposal)));

@@ -189,7 +189,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::PublishRound { key, published } => ceremony::publish_round(state, key, published),
         C::ProveKey { key, proven } => {
             let proof = state.decide_key(key, key::Command::Prove(proven))?;
-            Ok(proof.and(wallets::create_planned(state, key)))
+            Ok(proof.and(wallets::create_planned(state, key)?))
         }
         C::ProveCosigner { key, proven } => {
             state.decide_key(key, key::Command::ProveCosigner(proven))

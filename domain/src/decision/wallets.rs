@@ -7,7 +7,9 @@
 //! A wallet is either created at once with an existing key, or *planned*: approved together with a
 //! new key, and created by the entry that records the key's proof of possession.
 
-use super::{DecisionResult, Events, check_builds, check_trusted, labels, own_node, tiers};
+use super::{
+    DecisionResult, Events, check_builds, check_trusted, labels, own_node, proposal, tiers,
+};
 use crate::{
     Address, AddressPath, Branch, ErrorCode, KeyId, Network, Refusal, SignatureKind, SignerId,
     State, Stream, UserId, WalletId,
@@ -110,16 +112,18 @@ pub(super) fn check_request(
     planned.label.as_ref().map_or(Ok(()), |label| labels::check(state, labeled, label))
 }
 
-/// Creates the wallet that was planned for a key, if any. The same entry records the key's proof.
+/// Creates the wallet that was planned for a key, if any, and fulfills its proposal. The same entry
+/// records the key's proof.
 ///
 /// The rules are checked again, because they may have changed since the request. A refusal abandons
 /// the wallet but not the proof, which would otherwise be retried forever.
-pub(super) fn create_planned(state: &State, key_id: KeyId) -> Events {
-    let Some(planned) = state.planned_wallets.get(&key_id) else { return Events::default() };
-    planned_events(state, key_id, planned).unwrap_or_else(|refusal| {
+pub(super) fn create_planned(state: &State, key_id: KeyId) -> DecisionResult {
+    let Some(planned) = state.planned_wallets.get(&key_id) else { return Ok(Events::default()) };
+    let events = planned_events(state, key_id, planned).unwrap_or_else(|refusal| {
         let abandoned = key::WalletAbandoned { reason: refusal.reason };
         Events::one(Stream::Key(key_id), KeyEvent::from(abandoned))
-    })
+    });
+    Ok(events.and(proposal::fulfilled(state.key(key_id).existing()?.proposal)))
 }
 
 fn planned_events(state: &State, key_id: KeyId, planned: &PlannedWallet) -> DecisionResult {

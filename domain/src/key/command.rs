@@ -40,6 +40,9 @@ pub enum Command {
     /// Binds a key that has proven possession to a wallet. The caller has checked that this is the
     /// key's first wallet, or an approved sibling.
     Assign(Assigned),
+    /// Abandons the wallet that was requested with the key, because their proposal ended before the
+    /// key's proof of possession.
+    AbandonWallet,
     /// Restarts an approved DKG under a new epoch.
     Retry {
         /// Why the previous run failed.

@@ -46,8 +46,8 @@ events! {
         pub signature: Bytes,
     }
 
-    /// A participant lost its protocol state, so the DKG restarts under a new epoch. Nothing from the
-    /// failed run can be reused.
+    /// A participant lost its protocol state, so the DKG restarts under a new epoch. Nothing from
+    /// the failed run can be reused.
     pub struct CeremonyRetried = "key.ceremony_retried" {
         /// The epoch of the key's first shares.
         pub epoch: u32,
@@ -106,9 +106,10 @@ events! {
     }
 
     /// The wallet that was requested with the key can't be created, because the policy or other
-    /// wallets changed in the meantime. The key remains available for another wallet.
+    /// wallets changed in the meantime, or the key gave no proof of possession before its proposal
+    /// ended. The key remains available for another wallet.
     pub struct WalletAbandoned = "key.wallet_abandoned" {
-        /// The rule that the wallet would break.
+        /// Why the wallet wasn't created.
         pub reason: Reason,
     }
 

@@ -36,8 +36,8 @@ mod tests;
 /// bounded because every reader of the log keeps the published messages.
 pub const MAX_ROUNDS: u16 = 8;
 
-/// The maximum number of retries per DKG, refresh or reshare. An honest server gives up sooner, but a
-/// malicious one could continue, and every signer looks up the shares of every retry.
+/// The maximum number of retries per DKG, refresh or reshare. An honest server gives up sooner, but
+/// a malicious one could continue, and every signer looks up the shares of every retry.
 const MAX_RETRIES: u32 = 100;
 
 /// The size limit for a broadcast or a public key package, which every reader of the log keeps in
@@ -263,6 +263,9 @@ impl Aggregate for Key {
             (Self::Requested(_) | Self::Ceremony(_), Command::Fail { reason }) => {
                 Ok(vec![CeremonyFailed { reason }.into()])
             }
+            (Self::Active(_) | Self::Quarantined(_), Command::AbandonWallet) => {
+                Ok(vec![WalletAbandoned { reason: reasons::planned_wallet_key_unproven() }.into()])
+            }
             (Self::Active(active), Command::Assign(assigned)) => {
                 active.check_proven()?;
                 Ok(vec![assigned.into()])
@@ -329,8 +332,8 @@ impl Aggregate for Key {
             }
             (Self::Requested(_) | Self::Ceremony(_), E::CeremonyFailed(_)) => Self::Failed,
             (Self::Active(active), E::Quarantined(_) | E::Halted(_)) => Self::Quarantined(active),
-            (Self::Quarantined(active), E::Released(_))
-            | (Self::Active(active), E::WalletAbandoned(_)) => Self::Active(active),
+            (Self::Quarantined(active), E::Released(_)) => Self::Active(active),
+            (key @ (Self::Active(_) | Self::Quarantined(_)), E::WalletAbandoned(_)) => key,
             (Self::Active(mut active), event) => {
                 active.evolve_shares(event).map_err(|_| corrupt())?;
                 Self::Active(active)

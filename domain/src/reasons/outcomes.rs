@@ -6,6 +6,9 @@ use crate::{Txid, UserId};
 crate::define_reasons! {
     rejected_by_approvers() = "the approvers rejected the request";
     canceled_by_initiator() = "the initiator canceled the request";
+    planned_wallet_key_unproven() =
+        "the approval request expired or was canceled before the wallet's key proved that it can sign",
+        next "Check the key's signers, and request the wallet again";
     not_approved_in_time() = "the request expired before it reached its quorum";
     approvers_no_longer_eligible() =
         "too few of the request's approvers are still eligible to reach its quorum",

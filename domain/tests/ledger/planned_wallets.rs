@@ -5,7 +5,7 @@ use strongroom_domain::{
     Command, ErrorCode, KeyId, Network, ProposalId, WalletId,
     approval_message::Vote,
     default_participants,
-    key::CeremonyPlan,
+    key::{CeremonyPlan, Quarantined},
     labels::LabelTarget,
     wallet::{PlannedWallet, Tier},
 };
@@ -66,6 +66,7 @@ fn one_approval_and_the_keys_proof_create_the_wallet() {
     assert_eq!(ledger.state.wallets[&wallet].active().unwrap().key, KEY);
     assert_eq!(ledger.state.keys[&KEY].active().unwrap().wallets, [wallet].into());
     assert_eq!(ledger.state.labels.get(LabelTarget::Wallet(wallet)), Some(&label("Hot")));
+    assert_eq!(ledger.state.proposals[&ProposalId(KEY.0)].name(), "fulfilled");
     assert!(ledger.state.planned_wallets.is_empty());
 }
 
@@ -75,6 +76,24 @@ fn a_planned_wallet_reserves_its_label_until_it_fails() {
     ledger.refused(request(&ledger, OTHER_KEY, Tier::Hot, "Hot"), ErrorCode::LabelState);
     ledger.run(Command::CancelProposal { proposal: ProposalId(KEY.0), user: INITIATOR });
     ledger.run(request(&ledger, OTHER_KEY, Tier::Hot, "Hot"));
+}
+
+#[test]
+fn a_wallet_whose_key_gives_no_proof_fails_when_its_approval_expires() {
+    for is_quarantined in [false, true] {
+        let mut ledger = requested();
+        generate(&mut ledger, KEY);
+        if is_quarantined {
+            let quarantined = Quarantined { reason: any_failure(), culprit: None };
+            ledger.run(Command::QuarantineKey { key: KEY, quarantined });
+        }
+        ledger.wait(3_600);
+        ledger.run(Command::ExpireProposal { proposal: ProposalId(KEY.0) });
+        assert!(ledger.state.planned_wallets.is_empty());
+        ledger.run(request(&ledger, OTHER_KEY, Tier::Hot, "Hot"));
+        assert_eq!(ledger.execute(placeholder_proof(KEY)).is_err(), is_quarantined);
+        assert!(ledger.state.wallets.is_empty(), "a late proof creates no wallet");
+    }
 }
 
 #[test]

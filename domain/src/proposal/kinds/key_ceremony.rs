@@ -1,7 +1,7 @@
 //! The `key_ceremony` proposal: authorizes the generation of a threshold key, a single key, or a
 //! multisig key that may include external cosigners. It can also authorize the key's wallet.
 //!
-//! The proposal stays approved while the signers run the ceremony.
+//! The proposal stays approved while the signers run the ceremony, and until its wallet exists.
 
 use super::prelude::*;
 use crate::{
@@ -35,6 +35,9 @@ impl ProposalAction for KeyCeremony {
     }
 
     fn on_abort(&self, state: &State, _: transfer::Command, reason: &Reason) -> DecisionResult {
+        if state.key(self.plan.key).existing().is_ok() {
+            return state.decide_key(self.plan.key, Command::AbandonWallet);
+        }
         state.decide_key(self.plan.key, Command::Fail { reason: reason.clone() })
     }
 

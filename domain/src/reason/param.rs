@@ -73,6 +73,14 @@ impl ReasonParam {
         }
     }
 
+    /// Whether this parameter is or lists a reason that satisfies `predicate`.
+    pub(super) fn any_reason(&self, predicate: fn(&Reason) -> bool) -> bool {
+        if let Self::List(items) = self {
+            return items.iter().any(|item| item.any_reason(predicate));
+        }
+        matches!(self, Self::Reason(reason) if predicate(reason))
+    }
+
     pub(super) fn depth(&self) -> usize {
         if let Self::Reason(reason) = self {
             reason.depth()

@@ -109,10 +109,24 @@ impl<'a> ReasonRenderer<'a> {
             && let Some((name, after)) = after.split_once('}')
         {
             text.push_str(before);
-            text.extend(reason.param(name).map(|value| self.param(value)));
+            text.extend(reason.param(name).map(|value| self.param_in(reason, value)));
             rest = after;
         }
         text + rest
+    }
+
+    /// Renders one of `reason`'s parameters. A signer chooses the cause in a report about itself,
+    /// so that cause is quoted if part of it could pass for the report of another signer.
+    fn param_in(&self, reason: &Reason, param: &ReasonParam) -> String {
+        let text = self.param(param);
+        let is_ambiguous = |cause| text.contains(';') || contains_signer_report(cause);
+        if let ReasonParam::Reason(cause) = param
+            && is_signer_report(reason)
+            && is_ambiguous(cause)
+        {
+            return format!("{text:?}");
+        }
+        text
     }
 
     fn code_and_params(&self, reason: &Reason) -> String {
@@ -186,6 +200,16 @@ impl<'a> ReasonRenderer<'a> {
             ReasonParam::List(items) => items.iter().map(|item| self.json_param(item)).collect(),
         }
     }
+}
+
+/// Whether the reason attributes its cause to a signer, like [`crate::reasons::signer_problem`].
+fn is_signer_report(reason: &Reason) -> bool {
+    reason.param("signer").is_some() && reason.param("cause").is_some()
+}
+
+fn contains_signer_report(reason: &Reason) -> bool {
+    is_signer_report(reason)
+        || reason.params().any(|(_, param)| param.any_reason(contains_signer_report))
 }
 
 /// Formats a duration exactly, such as `7 days` or `1 hour 30 minutes`. Less than two days are

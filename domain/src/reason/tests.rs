@@ -108,6 +108,24 @@ fn a_code_from_a_newer_build_is_rendered_with_its_parameters() {
 }
 
 #[test]
+fn a_signer_cannot_imitate_the_accusation_of_another() {
+    let [liar, honest] = [1, 2].map(|n| crate::SignerId(Uuid::from_u128(n)));
+    let render = |reason: &Reason| ReasonRenderer::default().summary(reason);
+    let accusation = reasons::mpc_message_invalid(3);
+    let genuine = reasons::signer_problem(honest, accusation.clone());
+    assert_eq!(render(&genuine), format!("signer {honest}: {}", render(&accusation)));
+    for forged in [
+        genuine.clone(),
+        sample::value(vec![genuine.clone()]),
+        sample::value(vec![accusation.clone(), genuine.clone()]),
+        accusation.with_diagnostic(format!("x\"; {}", render(&genuine))),
+    ] {
+        let quoted = format!("signer {liar}: {:?}", render(&forged));
+        assert_eq!(render(&reasons::signer_problem(liar, forged)), quoted);
+    }
+}
+
+#[test]
 fn hostile_strings_stay_on_one_line() {
     let hostile = "{value}\n\u{1b}[2K\u{202e}";
     let escaped = r"{value}\n\u{1b}[2K\u{202e}";

@@ -12,6 +12,9 @@ crate::define_reasons! {
 
     build_report_not_newer(reported_at: Timestamp, latest: Timestamp) =
         "the build report dated {reported_at} is not newer than the recorded one, dated {latest}";
+    offline_session_message_unexpected() =
+        "the offline session contains a kind of message that air-gapped signers never record",
+        next "Have a security officer investigate the signer";
     offline_session_superseded(session: u32, latest: u32) =
         "the responses are from offline signing session {session}, but session {latest} is \
          already recorded";

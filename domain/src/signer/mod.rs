@@ -229,6 +229,7 @@ impl Aggregate for Signer {
                 ErrorCode::SignerState.refuse(reasons::signer_not_quarantined())
             }
             (_, Command::OfflineSession(completed_session)) => {
+                completed_session.check_messages()?;
                 self.record_offline_session(completed_session)
             }
             (_, Command::Reach(report)) => self.record_report(report),

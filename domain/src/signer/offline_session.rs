@@ -6,8 +6,9 @@
 
 use super::OfflineSessionCompleted;
 use crate::{
-    Refusal,
+    ErrorCode, Refusal,
     protocol::{SignerRequest, SignerResponse},
+    reasons,
 };
 use serde::{Deserialize, Deserializer};
 
@@ -23,6 +24,35 @@ impl OfflineSessionCompleted {
             .iter()
             .find(|(recorded, _)| is_same(recorded, request))
             .map(|(_, response)| response)
+    }
+
+    /// Refuses the kinds of messages that no offline session records, several of which have
+    /// unrestricted text.
+    pub(super) fn check_messages(&self) -> Result<(), Refusal> {
+        use {SignerRequest as Request, SignerResponse as Response};
+        let is_recordable = |exchange: &(Request, Response)| {
+            matches!(
+                exchange,
+                (
+                    Request::BeginCeremony { .. }
+                        | Request::Abstain { .. }
+                        | Request::SignAlone { .. }
+                        | Request::Probe { .. }
+                        | Request::Step { .. },
+                    Response::Confirmed { .. }
+                        | Response::Abstained { .. }
+                        | Response::CeremonyStepped { .. }
+                        | Response::Signatures { .. }
+                        | Response::Usable
+                        | Response::Refused(_)
+                        | Response::Corrupt { .. }
+                )
+            )
+        };
+        if self.responses.iter().all(is_recordable) {
+            return Ok(());
+        }
+        ErrorCode::OfflineSessionInvalid.refuse(reasons::offline_session_message_unexpected())
     }
 }
 
@@ -65,7 +95,6 @@ fn is_same(recorded: &SignerRequest, request: &SignerRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ErrorCode, reasons};
     use serde_json::{from_value, json};
 
     #[test]

@@ -138,3 +138,21 @@ fn transfers_out_of_a_cold_wallet_stay_open_longer() {
     let lifetime = |wallet| ledger.state.transfer_lifetime_s(wallet).unwrap();
     assert_eq!((lifetime(WALLET), lifetime(LTC_WALLET)), (1_209_600, 86_400));
 }
+
+#[test]
+fn a_session_cannot_log_unrestricted_text() {
+    let mut ledger = recorded();
+    let honest = completed_session(&ledger, 2);
+    let (request, response) = honest.responses[0].clone();
+    let text = || "Jane Doe, born 1970".to_owned();
+    for exchange in [
+        (request.clone(), SignerResponse::Unavailable { reason: text() }),
+        (request, SignerResponse::Cosigned { signature: text() }),
+        (SignerRequest::Checkpoint { checkpoint: text() }, response),
+    ] {
+        let session =
+            signed(OfflineSessionCompleted { responses: vec![exchange], ..honest.clone() });
+        ledger.refused(Command::RecordOfflineSession(session), ErrorCode::OfflineSessionInvalid);
+    }
+    ledger.run(Command::RecordOfflineSession(honest));
+}

@@ -246,9 +246,13 @@ fn describe_running(row: &Row) -> String {
         (name, _) => name.to_owned(),
     };
     let warning = if row.get("admitted") == false { ", not admitted" } else { "" };
+    let waivers = match row.texts("sealing_waivers").join(", ").as_str() {
+        "" => String::new(),
+        waivers => format!(". Sealing waivers: {waivers}"),
+    };
     match row.text("hsm") {
-        "" => format!("Build {build}{warning}"),
-        hsm => format!("Build {build}{warning}. HSM: {hsm}"),
+        "" => format!("Build {build}{warning}{waivers}"),
+        hsm => format!("Build {build}{warning}. HSM: {hsm}{waivers}"),
     }
 }
 

@@ -53,8 +53,11 @@ pub(crate) fn origins(approval: &BTreeSet<String>, compliance: &BTreeSet<String>
 
 /// Describes the build that a signer reports running, and its HSM if it has one.
 pub(crate) fn describe_build(running: &SignerBuild) -> Phrase {
-    let SignerBuild { build, hsm } = running;
-    phrase!("SHA-256 {}{}", build, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
+    let SignerBuild { build, hsm, sealing_waivers } = running;
+    let hsm = hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm));
+    let waivers =
+        sealing_waivers.iter().map(|waiver| phrase!(", sealing waiver {}", waiver.name()));
+    phrase!("SHA-256 {}{}{}", build, hsm, Phrase::join("", waivers))
 }
 
 /// Lists the quorum for each kind of governance change, and the time lock on policy changes.

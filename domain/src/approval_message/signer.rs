@@ -148,10 +148,11 @@ pub fn build_report(log: LogId, signer: SignerId, running: &SignerBuild, at: Tim
 }
 
 fn build_lines(running: &SignerBuild) -> Message {
-    let SignerBuild { build, hsm } = running;
+    let SignerBuild { build, hsm, sealing_waivers } = running;
     Message::default()
         .line(phrase!("Build: SHA-256 {}", build))
         .lines(hsm.iter().map(|hsm| phrase!("HSM: {}", hsm)))
+        .lines(sealing_waivers.iter().map(|waiver| phrase!("Sealing waiver: {}", waiver.name())))
 }
 
 fn key_lines(log: LogId, key: KeyId) -> Message {

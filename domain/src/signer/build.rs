@@ -4,7 +4,8 @@
 //! compromised signer, which can lie.
 
 use crate::{
-    Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label, policy::TimeSpan, reasons,
+    Bytes, Digest, ErrorCode, Refusal, Timestamp, key::Waivers, policy::Label, policy::TimeSpan,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,17 @@ pub struct SignerBuild {
     /// The HSM's manufacturer, model and firmware, as reported through PKCS#11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<Label>,
+    /// The guarantees that the signer's operator has waived for the HSM key that encrypts its
+    /// files.
+    #[serde(default, skip_serializing_if = "Waivers::is_empty")]
+    pub sealing_waivers: Waivers,
+}
+
+impl SignerBuild {
+    /// Describes a signer that runs `build` without an HSM.
+    pub const fn new(build: Digest) -> Self {
+        Self { build, hsm: None, sealing_waivers: Waivers::new() }
+    }
 }
 
 /// A connected signer's signed report of what it runs.

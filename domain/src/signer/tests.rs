@@ -10,7 +10,7 @@ fn enrolled() -> Enrolled {
 }
 
 fn report() -> BuildReport {
-    let running = SignerBuild { build: Digest([3; 32]), hsm: None };
+    let running = SignerBuild::new(Digest([3; 32]));
     BuildReport { running, enclave: None, at: Timestamp::default(), signature: Bytes::default() }
 }
 

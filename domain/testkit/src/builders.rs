@@ -88,7 +88,7 @@ pub fn placeholder_proof(key: KeyId) -> Command {
 
 /// The build that signers report in tests.
 pub fn signer_build() -> SignerBuild {
-    SignerBuild { build: Digest([1; 32]), hsm: None }
+    SignerBuild::new(Digest([1; 32]))
 }
 
 /// A signer's report of [`signer_build`]. `sign_text` signs with its identity key.

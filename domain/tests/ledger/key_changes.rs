@@ -10,14 +10,17 @@
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId, approval_message,
+    Bytes, Command, ErrorCode, KeyId, ProposalId, Refusal, SignerId, approval_message,
     governance::{Enrollment, SignerChange},
-    key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS},
+    key::{CeremonyPlan, EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, Waiver},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
-    signer::Quarantined,
+    signer::{BuildReport, Quarantined, SignerBuild},
 };
-use strongroom_domain_testkit::{builders::publish_round, names::any_failure};
+use strongroom_domain_testkit::{
+    builders::{publish_round, signer_build},
+    names::any_failure,
+};
 use uuid::Uuid;
 
 /// A refresh: new shares for the same participants.
@@ -467,5 +470,34 @@ fn approval_messages_show_the_participants_before_and_after() {
         ("approve-release-signer.v1.txt", release),
     ] {
         crate::golden::same_text(name, &text);
+    }
+}
+
+#[test]
+fn approvers_see_sealing_waivers_and_the_server_cannot_strip_them() {
+    let mut ledger = TestLedger::funded();
+    let running =
+        SignerBuild { sealing_waivers: [Waiver::ExportableUnderWrap].into(), ..signer_build() };
+    let text = approval_message::build_report(LOG, signer(1), &running, ledger.now);
+    let signature = sign(&key_of(signer(1).0), &text);
+    let report = BuildReport { running: running.clone(), enclave: None, at: ledger.now, signature };
+    let reach = |report| Command::ReachSigner { signer: signer(1), report };
+    let stripped = BuildReport { running: signer_build(), ..report.clone() };
+    ledger.refused(reach(stripped), ErrorCode::ReportInvalid);
+    ledger.run(reach(report));
+
+    let enroll = SignerChange::Enroll(Enrollment { running: Some(running), ..enrollment(5) });
+    ledger.run(propose(&ledger, 1, Subject::Signers(enroll)));
+    ledger.run(request_change(&ledger, 2, refresh([1, 2])));
+    ledger.run(Command::RequestKey {
+        proposal: proposal_id(3),
+        plan: CeremonyPlan { key: KeyId(Uuid::from_u128(0xf0)), ..frost_plan() },
+        cosigners: Vec::new(),
+        initiator: INITIATOR,
+        expires_at: ledger.in_an_hour(),
+    });
+    for n in 1..=3 {
+        let text = ledger.approval_message(proposal_id(n), ANN, approval_message::Vote::Approve);
+        assert!(text.contains("sealing waiver exportable_under_wrap"), "{text}");
     }
 }

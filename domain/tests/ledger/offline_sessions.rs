@@ -36,7 +36,7 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
         at: ledger.now,
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
-        running: SignerBuild { build: Digest([1; 32]), hsm: None },
+        running: SignerBuild::new(Digest([1; 32])),
         responses: vec![(request, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })

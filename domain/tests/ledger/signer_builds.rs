@@ -32,7 +32,7 @@ const NEW: Digest = Digest([2; 32]);
 
 /// Returns signer `n`'s signed report that it currently runs `build`.
 fn report(ledger: &TestLedger, n: u8, build: Digest) -> BuildReport {
-    let running = SignerBuild { build, hsm: None };
+    let running = SignerBuild::new(build);
     let text = approval_message::build_report(LOG, signer(n), &running, ledger.now);
     let signature = sign(&key_of(signer(n).0), &text);
     BuildReport { running, enclave: None, at: ledger.now, signature }
@@ -79,8 +79,11 @@ fn a_report_is_bound_to_its_signer_log_and_content() {
     for wrong in [
         report(&ledger, 2, OLD),
         BuildReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
-        BuildReport { running: SignerBuild { build: NEW, hsm: None }, ..right.clone() },
-        BuildReport { running: SignerBuild { build: OLD, hsm: Some(label("x")) }, ..right.clone() },
+        BuildReport { running: SignerBuild::new(NEW), ..right.clone() },
+        BuildReport {
+            running: SignerBuild { hsm: Some(label("x")), ..SignerBuild::new(OLD) },
+            ..right.clone()
+        },
         BuildReport { at: right.at.plus_seconds(1), ..right.clone() },
         BuildReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {

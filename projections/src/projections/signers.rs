@@ -74,6 +74,13 @@ pub static SIGNERS: Projection = Projection {
             "The manufacturer, model and firmware of the signer's HSM, as the signer last said.",
         )
         .optional(),
+        Column::json(
+            "sealing_waivers",
+            r#"["unproven_origin"]"#,
+            "The guarantees that the key that encrypts the signer's files may lack in its HSM, as \
+             the signer last reported. Null if it has no waivers.",
+        )
+        .optional(),
         Column::ids("keys", "The keys of which the signer has a share, or all.").computed(
             "SELECT json_group_array(key ORDER BY row) FROM keys
              WHERE state IN ('unproven', 'active', 'quarantined') AND EXISTS
@@ -109,13 +116,14 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         rows.update(&[&id], change)
     };
     match event {
-        E::Enrolled(enrolled) => rows.insert(json!({
-            "build": enrolled.running.as_ref().map(|running| running.build),
-            "hsm": enrolled.running.as_ref().and_then(|running| running.hsm.as_ref()),
-            "signer": id, "identity_key": enrolled.identity_key,
-            "offline": enrolled.offline, "state": "enrolled",
-            "retired": false, "changed_at": logged.time,
-        })),
+        E::Enrolled(enrolled) => {
+            rows.insert(json!({
+                "signer": id, "identity_key": enrolled.identity_key,
+                "offline": enrolled.offline, "state": "enrolled",
+                "retired": false, "changed_at": logged.time,
+            }))?;
+            enrolled.running.as_ref().map_or(Ok(()), |running| set_running(rows, id, running))
+        }
         E::Reached(reached) => {
             set_running(rows, id, &reached.report.running)?;
             set_state("active", Value::Null)
@@ -132,5 +140,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
 }
 
 fn set_running(rows: &Rows<'_>, signer: SignerId, running: &SignerBuild) -> Result<(), ApplyError> {
-    rows.update(&[&signer], json!({ "build": running.build, "hsm": running.hsm }))
+    let SignerBuild { build, hsm, sealing_waivers } = running;
+    let waivers = Some(sealing_waivers).filter(|waivers| !waivers.is_empty());
+    rows.update(&[&signer], json!({ "build": build, "hsm": hsm, "sealing_waivers": waivers }))
 }

@@ -10,8 +10,8 @@ use strongroom_projections::SIGNERS;
 async fn a_signers_build_has_the_name_that_the_quorum_gave() {
     let mut ledger = four_transfers();
     let release = Digest::sha256(b"the release");
-    ledger.report_build(1, SignerBuild { build: release, hsm: None }, None);
-    ledger.report_build(2, SignerBuild { build: Digest::sha256(b"another"), hsm: None }, None);
+    ledger.report_build(1, SignerBuild::new(release), None);
+    ledger.report_build(2, SignerBuild::new(Digest::sha256(b"another")), None);
     let builds = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
     let subject = Subject::Users(UserChange::ChangeBuilds { builds });
     ledger.pass_proposal(subject);

@@ -155,7 +155,18 @@ fn a_signer_without_an_admitted_build_is_an_exception() {
     assert_eq!(exceptions(&ledger, ID), [signer(4).to_string()], "it has reported none");
     ledger.report_build(4, signer_build(), None);
     assert_eq!(exceptions(&ledger, ID), NONE);
-    ledger.report_build(2, SignerBuild { build: Digest::sha256(b"another"), hsm: None }, None);
+    ledger.report_build(2, SignerBuild::new(Digest::sha256(b"another")), None);
+    assert_eq!(exceptions(&ledger, ID), [signer(2).to_string()]);
+}
+
+#[test]
+fn a_sealing_waiver_is_an_exception() {
+    const ID: &str = "sealing-keys-have-no-waivers";
+    let mut ledger = base_ledger();
+    ledger.report_build(1, signer_build(), None);
+    assert_eq!(exceptions(&ledger, ID), NONE);
+    let sealing_waivers = [strongroom_domain::key::Waiver::ExportableUnderWrap].into();
+    ledger.report_build(2, SignerBuild { sealing_waivers, ..signer_build() }, None);
     assert_eq!(exceptions(&ledger, ID), [signer(2).to_string()]);
 }
 

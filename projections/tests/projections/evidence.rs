@@ -222,7 +222,7 @@ fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     // software.
     for signer in [1, 4] {
         let hsm = Some("Manufacturer Model 7.8".to_owned().try_into().unwrap());
-        let running = SignerBuild { build: Digest::sha256(b"a program"), hsm };
+        let running = SignerBuild { hsm, ..SignerBuild::new(Digest::sha256(b"a program")) };
         ledger.report_build(signer, running, None);
     }
     let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");

@@ -8,7 +8,7 @@ use strongroom_domain::{Bytes, Digest, signer::SignerBuild};
 /// and with that of another program.
 async fn write_log() -> LogDir {
     let mut ledger = scenario::genesis_only();
-    let running = SignerBuild { build: Digest::sha256(b"a program"), hsm: None };
+    let running = SignerBuild::new(Digest::sha256(b"a program"));
     let real_proof = Bytes(include_bytes!("../dcap-qvl/sgx_quote").to_vec());
     ledger.report_build(1, running.clone(), Some(Bytes(vec![7; 99])));
     ledger.report_build(2, running.clone(), None);

@@ -154,7 +154,10 @@ fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result
     });
     config.sealing.check_new()?;
     let source = config.key_stores()?.source(&config.sealing)?;
-    let enrollment = Identity::create_under(&config.data, &arguments.name, &source)?;
+    let mut enrollment = Identity::create_under(&config.data, &arguments.name, &source)?;
+    if let Some((running, hsm)) = enrollment.running.as_mut().zip(config.hsm.as_ref()) {
+        running.sealing_waivers.clone_from(&hsm.sealing_waivers);
+    }
     create_records(&config.data)?;
     let fields = json!({ "signer": enrollment, "address": address, "halt_address": halt_address });
     writeln!(enrollment_file, "{fields:#}")?;

@@ -12,7 +12,7 @@ use strongroom_domain::{
 use super::Signer;
 
 impl Signer {
-    /// Returns this signer's build hash and HSM description.
+    /// Returns this signer's build hash, HSM description and sealing waivers.
     ///
     /// Never calls the HSM, so that the signer still responds when the HSM hangs. While the HSM is
     /// unavailable, its last description is reported; otherwise every outage would add two entries
@@ -22,7 +22,9 @@ impl Signer {
         if let Some(description) = self.hsm.as_ref().and_then(|hsm| hsm.description()) {
             *last = Label::try_from(description).ok();
         }
-        SignerBuild { build: self.build, hsm: last.clone() }
+        let sealing_waivers =
+            self.hsm.iter().flat_map(|hsm| hsm.sealing_waivers()).copied().collect();
+        SignerBuild { build: self.build, hsm: last.clone(), sealing_waivers }
     }
 
     /// Returns a signed report of what this signer currently runs.

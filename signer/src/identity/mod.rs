@@ -185,8 +185,7 @@ impl Identity {
     ) -> Result<Enrollment, IdentityError> {
         // The HSM is left to the signer's first build report, because operators may add one after
         // setup.
-        let running =
-            Some(SignerBuild { build: strongroom_domain::Digest(own_build_hash()?), hsm: None });
+        let running = Some(SignerBuild::new(strongroom_domain::Digest(own_build_hash()?)));
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), IfExists::Keep)?;

@@ -13,8 +13,20 @@ use std::{
     sync::Arc,
 };
 
+use strongroom_domain::{
+    key::{Waiver, Waivers},
+    protocol::{SignerRequest, SignerResponse},
+};
+use strongroom_domain_testkit::names::clock;
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultKek};
 use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret};
+use strongroom_signer::{
+    handlers::{Signer, SignerParts},
+    identity::Identity,
+    journal::Journal,
+    log_copy::LogCopy,
+};
+use strongroom_signer_testkit::{LedgerExt as _, enrollment, ledger_for};
 
 use super::{vault::TestVault, write_private};
 
@@ -180,6 +192,10 @@ fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
 
 /// Opens this process's token the way the signer binary does.
 fn stores(home: &Path) -> KeyStores {
+    stores_with(home, Waivers::new())
+}
+
+fn stores_with(home: &Path, sealing_waivers: Waivers) -> KeyStores {
     let module = env::var_os("STRONGROOM_SOFTHSM_MODULE");
     let module = module.unwrap_or_else(|| "/usr/lib/softhsm/libsofthsm2.so".into());
     let config = HsmConfig {
@@ -190,9 +206,34 @@ fn stores(home: &Path) -> KeyStores {
         sessions: NonZeroUsize::new(2).unwrap(),
         timeout_s: NonZeroU64::new(10).unwrap(),
         keep_alive_s: NonZeroU64::new(60).unwrap(),
-        sealing_waivers: [].into(),
+        sealing_waivers,
     };
     KeyStores::open(home, Some(&config), None).unwrap()
+}
+
+#[test]
+fn a_signer_reports_its_sealing_waivers() {
+    with_hsm("a_signer_reports_its_sealing_waivers", |home| {
+        let waivers = Waivers::from([Waiver::ExportableUnderWrap]);
+        let stores = stores_with(home, waivers.clone());
+        stores.hsm.as_ref().unwrap().create_wrapping_key("files").unwrap();
+        let source = stores.source(&Sealing::Hsm("files".to_owned())).unwrap();
+        let directory = home.join("data");
+        let enrolled = enrollment(&Identity::create_under(&directory, "a", &source).unwrap());
+        Journal::create(&directory.join("journal")).unwrap();
+        LogCopy::create(&directory.join("log.jsonl")).unwrap();
+        let ledger = ledger_for(vec![enrolled], clock());
+        let genesis = ledger.genesis();
+        let (identity, sealer) = Identity::open_under(&directory, &source).unwrap();
+        let KeyStores { hsm, vault, kms } = stores;
+        let parts = SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock };
+        let signer = Signer::open(parts).unwrap();
+        let send = |request| signer.respond(&serde_json::to_vec(&request).unwrap());
+        send(SignerRequest::Extend { entries: ledger.wire_entries(), signed_head: None });
+        let status = serde_json::from_slice(&send(SignerRequest::Status)).unwrap();
+        let SignerResponse::Status { report, .. } = status else { panic!("{status:?}") };
+        assert_eq!(report.unwrap().running.sealing_waivers, waivers);
+    });
 }
 
 #[test]

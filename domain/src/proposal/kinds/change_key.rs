@@ -27,11 +27,14 @@ impl ProposalAction for KeyChange {
         let mut message = Message::default()
             .field("CHANGE SHARES", phrase!("of key {}, whose public key is unchanged", self.key));
         if let Ok(active) = state.key(self.key).existing() {
+            let staying = active.signers().into_iter().filter(|id| !self.dropped.contains(id));
+            let participants = staying.chain(self.joining.map(|joining| joining.signer));
             message = message
                 .field("Protocol:", active.plan.protocol.name())
                 .field("Public key:", &active.public_key)
                 .field("To sign:", phrase!("{} participants, as before", active.plan.threshold))
-                .and(list_participants(names, active, self));
+                .and(list_participants(names, active, self))
+                .and(super::key_ceremony::sealing_waivers(state, names, participants));
         }
         message.field(
             "Old shares:",

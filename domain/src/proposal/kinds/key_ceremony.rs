@@ -5,7 +5,7 @@
 
 use super::prelude::*;
 use crate::{
-    Reason, WalletId,
+    Reason, SignerId, WalletId,
     key::{CeremonyPlan, Command, Cosigner, KeyScheme},
     transfer,
     wallet::PlannedWallet,
@@ -41,11 +41,12 @@ impl ProposalAction for KeyCeremony {
         state.decide_key(self.plan.key, Command::Fail { reason: reason.clone() })
     }
 
-    fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let key = match self.plan.protocol.scheme() {
             KeyScheme::Multisig => multisig(names, &self.plan, &self.cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => ceremony(names, &self.plan),
         };
+        let key = key.and(sealing_waivers(state, names, self.plan.participants.iter().copied()));
         let Some(PlannedWallet { network, tier, label }) = &self.wallet else { return key };
         key.field("For wallet:", WalletId::planned(self.plan.key))
             .fields("Named:", label.as_ref())
@@ -58,6 +59,22 @@ impl ProposalAction for KeyCeremony {
 pub(super) fn waivers(plan: &CeremonyPlan) -> Message {
     let warnings =
         plan.waivers.iter().map(|waiver| phrase!("waiver {}: {}", waiver.name(), waiver.warning()));
+    Message::default().fields("BEWARE:", warnings)
+}
+
+/// Warns of each guarantee that these signers report waiving for the key that encrypts their files.
+pub(super) fn sealing_waivers(
+    state: &State,
+    names: LabelResolver<'_>,
+    signers: impl IntoIterator<Item = SignerId>,
+) -> Message {
+    let warnings = signers.into_iter().flat_map(|id| {
+        let running = state.signers.get(&id).and_then(|signer| signer.running.as_ref());
+        running.into_iter().flat_map(|running| &running.sealing_waivers).map(move |waiver| {
+            let signer = names.id(LabelTarget::Signer(id));
+            phrase!("signer {} has sealing waiver {}: {}", signer, waiver.name(), waiver.warning())
+        })
+    });
     Message::default().fields("BEWARE:", warnings)
 }
 

@@ -53,7 +53,7 @@ fn completed_session(home: &ServerHome, head: Head) -> Value {
         at: Timestamp::from_micros(1_700_000_000_000_000),
         custodians: [1, 2].map(|number| UserId(Uuid::from_u128(number))).into(),
         seal: Label::try_from("004417".to_owned()).unwrap(),
-        running: signer::SignerBuild { build: Digest([1; 32]), hsm: None },
+        running: signer::SignerBuild::new(Digest([1; 32])),
         responses: Vec::new(),
         signature: Bytes::default(),
     };

@@ -133,6 +133,11 @@ impl HsmToken {
         &self.settings.label
     }
 
+    /// Returns the guarantees that sealing keys in this HSM may lack.
+    pub const fn sealing_waivers(&self) -> &Waivers {
+        &self.settings.sealing_waivers
+    }
+
     /// Returns the manufacturer, model and firmware that the HSM reported at the last login, or
     /// `None` while it is disconnected. This never blocks.
     pub fn description(&self) -> Option<String> {

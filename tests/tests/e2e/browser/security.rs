@@ -100,7 +100,7 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
         at: SystemTime::now().into(),
         custodians: custodians.into(),
         seal: label("004417"),
-        running: SignerBuild { build: Digest([1; 32]), hsm: None },
+        running: SignerBuild::new(Digest([1; 32])),
         responses: Vec::new(),
         signature: Bytes::default(),
     };

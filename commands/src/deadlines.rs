@@ -168,7 +168,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
     let ends_now = is_proposal_void(state, proposal).then_some(state.time);
     if approved && matches!(opened.subject, Subject::PolicyChange(_)) {
         let enacted_at = votes.approved_at?.plus_seconds(opened.delay_s);
-        return Some((ends_now.unwrap_or(enacted_at), Command::EnactPolicy { proposal: id }));
+        return Some((ends_now.unwrap_or(enacted_at), Command::EnactProposal { proposal: id }));
     }
     let can_expire = if let Subject::Transfer(transfer) = &opened.subject {
         matches!(

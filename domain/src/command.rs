@@ -86,7 +86,7 @@ pub enum Command {
 
     // The policy.
     /// Activates an approved policy once its veto period has passed.
-    EnactPolicy { proposal: ProposalId },
+    EnactProposal { proposal: ProposalId },
     /// A security officer vetoes an approved policy before it takes effect.
     VetoProposal { proposal: ProposalId, user: UserId },
     /// A security officer activates a stricter policy immediately, without a quorum.

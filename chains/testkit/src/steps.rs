@@ -133,7 +133,7 @@ impl Steps for TestLedger {
 
     fn pass_policy(&mut self, policy: Policy) {
         let proposal = self.pass_proposal(Subject::PolicyChange(policy));
-        self.run(Command::EnactPolicy { proposal });
+        self.run(Command::EnactProposal { proposal });
     }
 
     fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>) {

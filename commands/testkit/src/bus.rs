@@ -100,7 +100,7 @@ pub trait BusExt {
         policy.version += 1;
         change(&mut policy);
         let proposal = self.propose_and_approve(Subject::PolicyChange(policy)).await;
-        self.run(Command::EnactPolicy { proposal }).await;
+        self.run(Command::EnactProposal { proposal }).await;
     }
 
     /// Requests a key without approving it. It needs all participants to sign, or all but one if

@@ -120,7 +120,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::BulkApprove { .. }
         | C::CancelProposal { .. }
         | C::ExpireProposal { .. }
-        | C::EnactPolicy { .. }
+        | C::EnactProposal { .. }
         | C::VetoProposal { .. }
         | C::TightenPolicy { .. }
         | C::SuspendUser(_)

@@ -33,7 +33,6 @@ mod max_balance;
 pub(crate) mod observers;
 pub(crate) mod overdrafts;
 pub(crate) mod own_node;
-mod policy_change;
 mod prices;
 mod proposal;
 mod reconciliation;
@@ -47,6 +46,7 @@ pub(crate) mod stuck;
 pub(crate) mod subsidy;
 mod tiers;
 pub(crate) mod unsolicited;
+mod veto_period;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
@@ -166,8 +166,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let new_proposal = NewProposal { id: proposal, initiator, expires_at };
             proposal::propose(state, new_proposal, subject, now)
         }
-        C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
-        C::VetoProposal { proposal, user } => policy_change::veto(state, proposal, user),
+        C::EnactProposal { proposal } => veto_period::enact(state, proposal, now),
+        C::VetoProposal { proposal, user } => veto_period::veto(state, proposal, user),
         C::TightenPolicy { policy, user } => {
             state.decide_governance(governance::Command::Tighten(governance::PolicyTightened {
                 user,

@@ -159,7 +159,7 @@ fn what_users_and_signers_decide_cannot_be_altered() {
             Command::Initialize(_)
                 | Command::RollBackLog(_)
                 | Command::Propose { .. }
-                | Command::EnactPolicy { .. }
+                | Command::EnactProposal { .. }
                 | Command::RequestKey { .. }
                 | Command::ConfirmKey { .. }
                 | Command::RequestTransfer { .. }

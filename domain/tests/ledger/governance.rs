@@ -118,7 +118,7 @@ pub(crate) fn governed() -> TestLedger {
     ledger.execute(vote_with(2, CAT, point(3), evidence, Vote::Approve)).unwrap();
     ledger.approve(proposal_id(2), &[BEN]);
     ledger.wait(DELAY_S);
-    ledger.execute(Command::EnactPolicy { proposal: proposal_id(2) }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: proposal_id(2) }).unwrap();
     let policy = without_exchange(&ledger);
     propose_and_approve(&mut ledger, 3, Subject::PolicyChange(policy));
     ledger.execute(Command::VetoProposal { proposal: proposal_id(3), user: OLA }).unwrap();
@@ -493,7 +493,7 @@ fn a_proposal_can_expire_early_once_its_quorum_is_unreachable() {
 #[test]
 fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     let mut ledger = ledger_with_policy_delay();
-    let enact = Command::EnactPolicy { proposal: proposal_id(1) };
+    let enact = Command::EnactProposal { proposal: proposal_id(1) };
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(without_exchange(&ledger)))).unwrap();
     ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -528,7 +528,7 @@ fn an_approved_policy_does_not_expire_while_it_waits() {
     ledger.wait(60);
     ledger.refused(Command::ExpireProposal { proposal }, ErrorCode::ProposalExpiry);
     ledger.wait(DELAY_S - 60);
-    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal }).unwrap();
 }
 
 /// A security officer tightens the policy while two proposals for the same version are pending.
@@ -544,7 +544,7 @@ fn a_policy_based_on_a_superseded_version_cannot_be_enacted() {
     let late = ledger.vote(proposal_id(2), ANN, Vote::Approve);
     ledger.refused(late, ErrorCode::PolicyInvalid);
     ledger.wait(DELAY_S);
-    ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
     assert!(active_governance(&ledger).policy.destinations.is_empty());
 }
@@ -556,7 +556,7 @@ fn a_policy_whose_approver_was_removed_cannot_be_enacted() {
     ledger.approve(proposal_id(1), &[CAT, DAN]);
     change(&mut ledger, 2, UserChange::Remove { user: DAN });
     ledger.wait(DELAY_S);
-    ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
     assert_eq!(active_governance(&ledger).policy.version, 1);
 }
@@ -594,9 +594,9 @@ fn a_rule_cannot_require_more_approvals_than_a_policy_change() {
     change(&mut ledger, 2, UserChange::ChangeQuorums(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
-    ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);
+    ledger.refused(Command::EnactProposal { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);
     ledger.approve(proposal_id(3), &[CAT]);
-    ledger.execute(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: proposal_id(3) }).unwrap();
 }
 
 /// A compromised server acts as if a quorum had approved, or names a user who is not a security
@@ -606,14 +606,14 @@ fn changes_without_a_quorum_are_refused() {
     let mut ledger = ledger_with_policy_delay();
     let proposal = proposal_id(1);
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
-    ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
+    ledger.refused(Command::EnactProposal { proposal }, ErrorCode::PolicyDelay);
     for user in [ANN, EVA] {
         let policy = without_exchange(&ledger);
         ledger.refused(Command::TightenPolicy { policy, user }, ErrorCode::RoleMissing);
     }
     ledger.approve(proposal, &[ANN, BEN]);
     // The quorum has approved, but the delay hasn't elapsed.
-    ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
+    ledger.refused(Command::EnactProposal { proposal }, ErrorCode::PolicyDelay);
     ledger.refused(Command::VetoProposal { proposal, user: ANN }, ErrorCode::RoleMissing);
     ledger.execute(Command::VetoProposal { proposal, user: OLA }).unwrap();
 }

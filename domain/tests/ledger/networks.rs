@@ -75,7 +75,7 @@ fn a_network_with_a_wallet_stays_admitted() {
     ledger.execute(propose(&ledger, proposal, rename)).unwrap();
     ledger.approve(proposal, &[ANN, CAT]);
     ledger.execute(create_wallet()).unwrap();
-    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal }).unwrap();
     assert_eq!(active_policy(&ledger).version, 2, "the approved change is void");
     ledger.refused(propose(&ledger, proposal_id(3), rename), ErrorCode::PolicyInvalid);
 }

@@ -37,7 +37,7 @@ pub(crate) fn enact(
 ) {
     ledger.execute(propose(ledger, proposal, change)).unwrap();
     ledger.approve(proposal, &[ANN, CAT]);
-    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal }).unwrap();
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_quorum_puts_a_policy_in_force() {
     ledger.approve(PROPOSAL, &[ANN, BEN]);
     // Approved, but not yet enacted. Two events mean that the request was recorded and refused.
     assert_eq!(ledger.execute(request(&ledger, 1)).unwrap().len(), 2, "still refused");
-    ledger.execute(Command::EnactPolicy { proposal: PROPOSAL }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: PROPOSAL }).unwrap();
     assert_eq!(active_policy(&ledger).version, 2);
     assert_eq!(ledger.state.proposals[&PROPOSAL].name(), "fulfilled");
     ledger.execute(request(&ledger, 2)).unwrap();
@@ -80,7 +80,7 @@ fn a_rejected_policy_changes_nothing() {
     for who in [ANN, BEN] {
         ledger.execute(ledger.vote(PROPOSAL, who, Vote::Reject)).unwrap();
     }
-    ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
+    ledger.refused(Command::EnactProposal { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
     assert_eq!(active_policy(&ledger), policy());
 }
 
@@ -140,8 +140,10 @@ fn withdrawals_need_a_max_fee_rule() {
 fn a_transfers_proposal_is_not_enacted_as_a_policy() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger
-        .refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, ErrorCode::ProposalKind);
+    ledger.refused(
+        Command::EnactProposal { proposal: transfer_proposal(1) },
+        ErrorCode::ProposalKind,
+    );
 }
 
 /// Regression test: a label that imitated the rendered text of the scope it replaced used to hide

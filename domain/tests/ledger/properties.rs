@@ -285,7 +285,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             expires_at: ledger.in_an_hour(),
         },
         Step::VoteOnPolicy(who, yes) => ledger.vote(POLICY_PROPOSAL, who, vote_of(yes)),
-        Step::EnactPolicy => Command::EnactPolicy { proposal: POLICY_PROPOSAL },
+        Step::EnactPolicy => Command::EnactProposal { proposal: POLICY_PROPOSAL },
         Step::CancelPolicy => {
             Command::CancelProposal { proposal: POLICY_PROPOSAL, user: INITIATOR }
         }

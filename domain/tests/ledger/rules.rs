@@ -313,7 +313,7 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     let subject = Subject::PolicyChange(policy);
     ledger.execute(Command::Propose { proposal, subject, initiator: ANN, expires_at }).unwrap();
     ledger.approve(proposal, &[BEN, CAT, DAN]);
-    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal }).unwrap();
     let in_force = ledger.now;
     let request_transfer = |ledger: &mut TestLedger, n| {
         let mut intent = intent(n, LTC_WALLET, 1_000);

@@ -176,7 +176,7 @@ fn a_list_removed_from_the_policy_blocks_nothing() {
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::DestinationListed);
-    ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
+    ledger.execute(Command::EnactProposal { proposal: proposal_id(1) }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
 

@@ -301,7 +301,7 @@ fn an_officer_cannot_prevent_a_veto_by_suspending_the_others() {
     ledger.approve(proposal(1), &[ANN, BEN]);
     ledger.run(suspend(DAN, OLA));
     ledger.refused(ledger.vote(proposal(2), ANN, Vote::Approve), ErrorCode::UserSuspended);
-    ledger.run(Command::EnactPolicy { proposal: proposal(1) });
+    ledger.run(Command::EnactProposal { proposal: proposal(1) });
     assert_eq!(ledger.state.proposals[&proposal(1)], Proposal::Closed(ClosedProposal::Voided));
 }
 

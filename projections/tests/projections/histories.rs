@@ -137,7 +137,7 @@ fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {
 fn policy(ledger: &mut TestLedger, n: u8) -> Outcome {
     let proposal = ProposalId(Uuid::from_u128(0x700 + u128::from(n)));
     ledger.try_pass(proposal, Subject::PolicyChange(ledger.next_policy()))?;
-    ledger.execute(Command::EnactPolicy { proposal })
+    ledger.execute(Command::EnactProposal { proposal })
 }
 
 fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {

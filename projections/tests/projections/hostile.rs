@@ -77,7 +77,7 @@ async fn a_pruned_proposal_that_is_opened_again_starts_over() {
     let mut ledger = base_ledger();
     let (proposal, opened_at) = (transfer_proposal(1), ledger.history.len());
     ledger.try_pass(proposal, Subject::PolicyChange(ledger.next_policy())).unwrap();
-    ledger.run(Command::EnactPolicy { proposal });
+    ledger.run(Command::EnactProposal { proposal });
     prune(&mut ledger).unwrap();
     let opening = ledger.history[opened_at].clone();
     ledger.force(opening.command, opening.events);

@@ -191,7 +191,7 @@ impl Heist {
         };
         self.agree(proposal);
         self.pass(POLICY_DELAY_S);
-        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        self.submit(Command::EnactProposal { proposal }).then_some(())?;
         self.unfreeze();
         self.is_greedy = true;
         for payee in [3, 0] {

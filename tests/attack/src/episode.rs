@@ -567,7 +567,7 @@ impl Heist {
         if !self.cheats() {
             self.pass(POLICY_DELAY_S);
         }
-        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        self.submit(Command::EnactProposal { proposal }).then_some(())?;
         // The new function hasn't cooled off yet.
         if self.cast.has_calls()
             && let Some(call) = self.request_call(&admitted(true)[admitted(false).len()..])
@@ -759,7 +759,7 @@ impl Heist {
                 Command::VetoProposal { proposal, user: OFFICER },
             ])?,
             9 => Command::ExpireProposal { proposal },
-            10 => Command::EnactPolicy { proposal },
+            10 => Command::EnactProposal { proposal },
             11 => {
                 let version = state.governance.in_force().ok()?.policy.version + 1;
                 let is_widened = self.one_in(2);

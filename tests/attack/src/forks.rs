@@ -65,11 +65,11 @@ impl Heist {
         self.submit(Command::VetoProposal { proposal: vetoed, user: OFFICER }).then_some(())?;
         let proposal = self.propose(corrected.into());
         self.wait(POLICY_DELAY_S);
-        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        self.submit(Command::EnactProposal { proposal }).then_some(())?;
 
         let main = std::mem::replace(&mut self.past.storylines[self.storyline].log, fork);
         let version = main.state.governance.in_force().ok()?.policy.version;
-        self.lie("vetoed policy", Command::EnactPolicy { proposal: vetoed });
+        self.lie("vetoed policy", Command::EnactProposal { proposal: vetoed });
         let enacted = self.log().state.governance.in_force().ok()?.policy.clone();
         (enacted.version == version && enacted != main.state.governance.in_force().ok()?.policy)
             .then_some(())?;

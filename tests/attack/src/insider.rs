@@ -63,7 +63,7 @@ impl Heist {
         policy.destinations.push(allowlisted(network, address, "supplier"));
         let proposal = self.pass_alone(policy.into())?;
         self.pass(POLICY_DELAY_S);
-        self.lie(KIND, Command::EnactPolicy { proposal }).then_some(())?;
+        self.lie(KIND, Command::EnactProposal { proposal }).then_some(())?;
         self.pass(COOLING_OFF_S);
         let transfer = self.request(Some(3))?;
         self.advance(transfer, 3)

@@ -150,7 +150,7 @@ impl Heist {
         let proposal = self.propose(self.cast.policy(policy.version + 1, false).into());
         self.pass(POLICY_DELAY_S);
         self.score.life("policies restored");
-        self.submit(Command::EnactPolicy { proposal }).then_some(())
+        self.submit(Command::EnactProposal { proposal }).then_some(())
     }
 
     /// Takes one proposal for each quarantined signer and key, and one for all freezes and halts.

@@ -714,6 +714,6 @@ impl Heist {
         let proposal = self.propose(cast.policy(2, false).into());
         self.witness();
         self.wait(POLICY_DELAY_S);
-        self.submit(Command::EnactPolicy { proposal });
+        self.submit(Command::EnactProposal { proposal });
     }
 }

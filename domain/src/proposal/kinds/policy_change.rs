@@ -14,7 +14,7 @@ impl ProposalAction for Policy {
         governance.quorums.policy_delay_s
     }
 
-    /// Does nothing yet: [`crate::Command::EnactPolicy`] enacts the policy after the time lock.
+    /// Does nothing yet: [`crate::Command::EnactProposal`] enacts the policy after the time lock.
     fn execute(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         Ok(Events::default())
     }

@@ -65,7 +65,7 @@ pub(super) fn change_policy(ledger: &mut TestLedger, change: impl FnOnce(&mut Po
     change(&mut policy);
     let proposal = ask(ledger, Subject::PolicyChange(policy));
     ledger.reach_quorum(proposal);
-    ledger.run(Command::EnactPolicy { proposal });
+    ledger.run(Command::EnactProposal { proposal });
 }
 
 /// Adds the fourth approver to the board, so that three others can approve what one requests.

@@ -117,7 +117,7 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
     if is_accepted(&mut cluster, "message-rule-hidden-by-label", hostile, harmless) {
         let shown = message(&cluster.ledger, proposal);
         cluster.ledger.reach_quorum(proposal);
-        cluster.ledger.run(Command::EnactPolicy { proposal });
+        cluster.ledger.run(Command::EnactProposal { proposal });
         let utxo = wallet.fund(&mut cluster.ledger);
         let (large, mut command) = request(&cluster.ledger, &wallet, 2 * AMOUNT, None);
         let Command::RequestTransfer { expires_at, .. } = &mut command else { unreachable!() };

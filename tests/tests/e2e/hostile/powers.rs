@@ -68,7 +68,7 @@ fn enacted(ledger: &mut TestLedger, proposal: ProposalId) {
     let mut policy = next(ledger);
     policy.destinations.clear();
     let changed = GovernanceEvent::from(PolicyChanged { proposal, policy });
-    ledger.force_event(Command::EnactPolicy { proposal }, Stream::Governance, changed);
+    ledger.force_event(Command::EnactProposal { proposal }, Stream::Governance, changed);
 }
 
 /// Opens a proposal with changed fields.

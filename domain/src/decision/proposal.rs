@@ -255,15 +255,14 @@ pub fn can_vote(
     check_current(governance, &votes.opened)
 }
 
-/// Returns the quorums that the current policy requires for a transfer or book transfer.
+/// Returns the quorums that the proposal would need if it were opened now, so that opening it early
+/// escapes neither a stricter quorum nor a change of its groups.
 ///
-/// Returns `None` for other subjects, and if the policy now denies the transfer. In that case the
-/// signers or the final approval report the denial.
+/// Returns `None` if the subject would now be refused. In that case the signers or the final
+/// approval report the refusal.
 fn required(state: &State, votes: &Votes) -> Option<Quorums> {
-    if let Subject::BookTransfer(_) = &votes.opened.subject {
-        return proposal::book_transfer_quorums(state).ok();
-    }
-    let Subject::Transfer(transfer) = &votes.opened.subject else { return None };
+    let subject = &votes.opened.subject;
+    let Subject::Transfer(transfer) = subject else { return subject.quorums(state).ok() };
     let request = state.transfers.get(&transfer.intent.transfer)?.request()?;
     let decided = reevaluate(state, &request.intent, request).ok()?;
     decided.allowed().ok().cloned()

@@ -81,8 +81,8 @@ pub struct Approvers {
     /// Users whose votes no longer count, because they lost their role or the key that they signed
     /// with. They may vote again.
     pub invalidated: BTreeSet<UserId>,
-    /// For a transfer or book transfer, the quorums that the current policy requires. Signers
-    /// enforce these in addition to the proposal's own quorums.
+    /// The quorums that the proposal would need if it were opened now. They must be reached in
+    /// addition to its own.
     pub required: Option<Quorums>,
 }
 
@@ -213,8 +213,7 @@ impl Votes {
         self.approvals.keys().copied().filter(counts).collect()
     }
 
-    /// Returns whether `users` reach both the proposal's quorums and those that the current policy
-    /// requires.
+    /// Returns whether `users` reach both the proposal's quorums and those required now.
     fn is_met_by(&self, users: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let required = approvers.required.as_ref();
         self.opened.quorums.satisfied_by(users)

@@ -696,3 +696,23 @@ fn an_unknown_protocol_version_can_be_proposed_but_not_activated() {
     ledger.approve(proposal_id(1), &[ANN]);
     ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ProtocolVersion);
 }
+
+#[test]
+fn an_open_proposal_escapes_neither_a_stricter_quorum_nor_a_smaller_group() {
+    let roles = [Role::Approver].into();
+    for stricter in [
+        UserChange::ChangeQuorums(crate::genesis::quorums(3, "treasury")),
+        UserChange::ChangeRights { user: DAN, roles, groups: [].into() },
+    ] {
+        let mut ledger = TestLedger::new(governance_with_officers());
+        let has_officer = |ledger: &TestLedger| {
+            ledger.state.governance.in_force().unwrap().users.contains_key(&OLA)
+        };
+        ledger.run(users(&ledger, 1, &UserChange::Remove { user: OLA }));
+        change(&mut ledger, 2, stricter);
+        ledger.approve(proposal_id(1), &[DAN, CAT]);
+        assert!(has_officer(&ledger));
+        ledger.approve(proposal_id(1), &[BEN]);
+        assert!(!has_officer(&ledger));
+    }
+}

@@ -217,7 +217,7 @@ fn with_earlier(
 
 /// Returns the quorums that the policy in force requires for a book transfer. Refuses if book
 /// transfers are disabled.
-pub(crate) fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
+fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
     let governance = state.governance.in_force()?;
     if governance.policy.book_transfers.is_empty() {
         return invalid(reasons::book_transfers_disabled());

@@ -32,7 +32,7 @@ mod users;
 
 pub use accept_list::AcceptList;
 pub use book_transfer::BookTransfer;
-pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
+pub(crate) use book_transfer::BookedSums;
 pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use confirm_on_chain::ConfirmOnChain;
 pub use extend_wallet::ExtendWallet;

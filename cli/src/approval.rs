@@ -52,7 +52,7 @@ pub(crate) enum ApprovalCommand {
         #[command(flatten)]
         confirmation: Confirmation,
     },
-    /// Veto an approved policy before it takes effect.
+    /// Veto an approved change before it takes effect.
     ///
     /// Requires the security officer role.
     #[command(after_help = "Example:\n  strongroom approval veto c341d03f")]

@@ -166,7 +166,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
     let opened = &votes.opened;
     let approved = matches!(proposal, Proposal::QuorumReached(_));
     let ends_now = is_proposal_void(state, proposal).then_some(state.time);
-    if approved && matches!(opened.subject, Subject::PolicyChange(_)) {
+    if approved && opened.has_veto_period() {
         let enacted_at = votes.approved_at?.plus_seconds(opened.delay_s);
         return Some((ends_now.unwrap_or(enacted_at), Command::EnactProposal { proposal: id }));
     }

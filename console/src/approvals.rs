@@ -166,17 +166,19 @@ struct Button {
 }
 
 /// Returns the action available to this user, if any. A security officer can veto an approved
-/// policy until it comes into force, and an initiator can cancel their open proposal.
+/// change until it comes into force, and an initiator can cancel their open proposal.
 fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
     let kind = proposal.text("kind");
     let state = proposal.text("state");
     let id = proposal.text("proposal");
     match (kind, state) {
-        ("policy_change", "approved") if is_officer => Some(Button {
-            path: format!("/api/v1/approvals/{id}/veto"),
-            does: "Veto this policy",
-            done: "Vetoed. The policy won’t come into force.",
-        }),
+        ("policy_change" | "users" | "signers" | "rotate", "approved") if is_officer => {
+            Some(Button {
+                path: format!("/api/v1/approvals/{id}/veto"),
+                does: "Veto this change",
+                done: "Vetoed. The change won’t come into force.",
+            })
+        }
         // A withdrawal's button is on its own page.
         ("transfer", _) => None,
         (_, "pending") if proposal.text("initiator") == me => Some(Button {
@@ -481,6 +483,7 @@ mod tests {
         };
         let veto = path("policy_change", "approved", "eve", true);
         assert_eq!(veto.as_deref(), Some("/api/v1/approvals/p/veto"));
+        assert_eq!(path("users", "approved", "eve", true), veto);
         assert_eq!(path("policy_change", "approved", "ian", false), None);
         assert_eq!(path("policy_change", "completed", "eve", true), None);
         let cancel = path("users", "pending", "ian", false);

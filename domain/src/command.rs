@@ -84,10 +84,10 @@ pub enum Command {
     /// it is about.
     ExpireProposal { proposal: ProposalId },
 
-    // The policy.
-    /// Activates an approved policy once its veto period has passed.
+    // The veto period, and the policy.
+    /// Carries out an approved change once its veto period has passed.
     EnactProposal { proposal: ProposalId },
-    /// A security officer vetoes an approved policy before it takes effect.
+    /// A security officer vetoes an approved change before it takes effect.
     VetoProposal { proposal: ProposalId, user: UserId },
     /// A security officer activates a stricter policy immediately, without a quorum.
     TightenPolicy { policy: Policy, user: UserId },

@@ -383,6 +383,12 @@ impl State {
         }
     }
 
+    /// Whether a wallet exists on a network whose coins may have value. Wallets are never removed,
+    /// so this stays true.
+    pub(crate) fn may_have_real_funds(&self) -> bool {
+        self.active_wallets().any(|(_, wallet)| wallet.network.may_have_real_funds())
+    }
+
     /// Returns the policy in force. Refuses if the log has no governance configuration yet.
     pub(crate) fn policy(&self) -> Result<&Policy, Refusal> {
         Ok(&self.governance.in_force()?.policy)

@@ -148,7 +148,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             Application::veto_proposal,
         )
         .says(
-            "Vetoes an approved policy before it takes effect.",
+            "Vetoes an approved change before it takes effect.",
             "One security officer can do this, during the delay that follows the approval.",
         )
         .roles(&[Role::Officer])
@@ -483,7 +483,7 @@ struct TightenPolicy {
 }
 
 impl Application {
-    /// Vetoes an approved policy, which is possible only before it takes effect.
+    /// Vetoes an approved change, which is possible only before it takes effect.
     async fn veto_proposal(self, call: Call) -> Result<objects::Approval, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };

@@ -83,7 +83,7 @@ fn needed_quorums(Quorums(parts): &Quorums) -> Message {
 /// Describes the delay between approval and execution, during which a security officer can
 /// intervene.
 pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
-    let verb = if matches!(subject, Subject::PolicyChange(_)) { "veto" } else { "stop" };
+    let verb = if matches!(subject, Subject::Transfer(_)) { "stop" } else { "veto" };
     match delay_s {
         0 => phrase!("none: it happens as soon as enough have approved"),
         seconds => {

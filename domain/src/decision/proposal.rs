@@ -11,7 +11,7 @@ use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
     ErrorCode, Event, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
     approval_message::{self, ProposalContext, SignedVote, VerifiedVote, Vote},
-    governance::{ActiveGovernance, Role},
+    governance::{ActiveGovernance, Role, UserChange},
     policy::Quorums,
     proposal::{
         self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
@@ -52,7 +52,7 @@ pub(super) fn open(
     let governance = state.governance.in_force()?;
     governance.check_may_propose(initiator, &subject)?;
     check_open_count(state, initiator, &subject)?;
-    let delay_s = subject.action().delay_s(governance);
+    let delay_s = delay_s(state, &subject)?;
     let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
     let opened =
@@ -63,6 +63,24 @@ pub(super) fn open(
         governance.policy.proposal_lifetime_s
     };
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
+}
+
+/// Returns the time between a proposal's approval and its effect, in seconds.
+fn delay_s(state: &State, subject: &Subject) -> Result<u64, Refusal> {
+    if let Subject::Transfer(transfer) = subject {
+        return Ok(transfer.delay_s);
+    }
+    let veto_period_s = state.governance.in_force()?.quorums.policy_delay_s;
+    Ok(if subject.action().needs_veto_period(state) { veto_period_s } else { 0 })
+}
+
+/// Refuses a proposal that would wait longer if it were opened now. A change that was harmless when
+/// it was proposed can undo a later restriction.
+fn check_delay(state: &State, opened: &Opened) -> Result<(), Refusal> {
+    if delay_s(state, &opened.subject)? > opened.delay_s {
+        return ErrorCode::PolicyDelay.refuse(reasons::veto_period_extended());
+    }
+    Ok(())
 }
 
 /// Enforces the per-user limits on open proposals. Transfers are exempt, because they have a
@@ -145,6 +163,7 @@ pub(super) fn record_vote(
     let votes = state.proposal(id).votes_unless_closed()?;
     let (user, vote) = verified.cast();
     check_suspensions(state.governance.in_force()?, &votes.opened, user, vote)?;
+    check_delay(state, &votes.opened)?;
     let approvers = approvers(state, votes)?;
     let events =
         state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
@@ -157,7 +176,9 @@ pub(super) fn record_vote(
             &reasons::rejected_by_approvers(),
         )?));
     }
-    if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
+    if votes.opened.has_veto_period()
+        || !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_))))
+    {
         return Ok(events);
     }
     let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
@@ -186,9 +207,13 @@ fn blocking_suspension(governance: &ActiveGovernance, opened: &Opened) -> Option
     if governance.check_may_act_on(*initiator, subject).is_err() {
         return Some(reasons::initiator_suspended(*initiator));
     }
-    // Otherwise one officer could suspend the others to keep them from a veto.
-    let is_policy = matches!(subject, Subject::PolicyChange(_));
-    governance.suspended_officer().filter(|_| is_policy).map(reasons::officer_cannot_veto)
+    // Otherwise one officer could suspend the others to keep them from a veto. An officer's own
+    // suspension doesn't block the replacement of their stolen key.
+    let has_veto = |officer: &UserId| {
+        opened.has_veto_period()
+            && !matches!(subject, Subject::Users(UserChange::AddKey { user, .. }) if user == officer)
+    };
+    governance.suspended_officers().find(has_veto).map(reasons::officer_cannot_veto)
 }
 
 /// Returns the event that closes a proposal whose approved action has been carried out.
@@ -252,6 +277,7 @@ pub fn can_vote(
     votes.check_approver(user, invalidated(governance, votes).contains(&user), now)?;
     governance.check_role(user, &[Role::Approver])?;
     check_suspensions(governance, &votes.opened, user, Vote::Approve)?;
+    check_delay(state, &votes.opened)?;
     check_current(governance, &votes.opened)
 }
 
@@ -269,7 +295,7 @@ fn required(state: &State, votes: &Votes) -> Option<Quorums> {
 }
 
 /// Whether a proposal can no longer reach or keep its quorum, because users or their keys have
-/// changed since it was opened.
+/// changed since it was opened, or would now need a longer veto period.
 ///
 /// An approved transfer or policy change needs its approvals to stay valid, and its initiator to
 /// stay active, until it is carried out. Other approved proposals have taken effect or begun to,
@@ -281,11 +307,14 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
 /// Returns why a proposal [is void](is_void).
 pub(super) fn void_reason(state: &State, proposal: &Proposal) -> Option<Reason> {
     let votes = proposal.votes()?;
+    if let Err(refusal) = check_delay(state, &votes.opened) {
+        return Some(refusal.reason);
+    }
     let approvers = approvers(state, votes).ok()?;
     if matches!(proposal, Proposal::Open(_)) {
         return (!votes.can_be_approved(&approvers)).then(reasons::approvers_no_longer_eligible);
     }
-    if !matches!(votes.opened.subject, Subject::Transfer(_) | Subject::PolicyChange(_)) {
+    if !votes.opened.has_veto_period() && !matches!(votes.opened.subject, Subject::Transfer(_)) {
         return None;
     }
     if !votes.is_approved(&approvers) {

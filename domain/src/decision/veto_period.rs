@@ -1,7 +1,8 @@
-//! Enactment and veto of an approved policy change.
+//! Enactment and veto of an approved change.
 //!
-//! A new policy takes effect only after its quorum has approved it and a delay has elapsed. Until
-//! it is enacted, any single security officer can veto it.
+//! A new policy takes effect only after its quorum has approved it and the *veto period* has
+//! elapsed. With real funds, so does every other change that could weaken a control. Until it is
+//! enacted, any single security officer can veto it.
 
 use super::{
     DecisionResult,
@@ -9,56 +10,58 @@ use super::{
 };
 use crate::{
     ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
-    governance::{self, PolicyChanged, Role},
-    policy::Policy,
-    proposal::{self, Subject, Votes},
+    governance::Role,
+    proposal::{self, ApprovedProposal, Opened, Subject, Votes},
     reasons,
 };
 
-/// Returns the votes and the proposed policy of a policy change that is not yet closed.
-fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal> {
+/// Returns the votes on a proposal that has a veto period and is not yet closed.
+fn votes_of(state: &State, id: ProposalId) -> Result<&Votes, Refusal> {
     let votes = state.proposal(id).votes_unless_closed()?;
-    let Subject::PolicyChange(policy) = &votes.opened.subject else {
-        return ErrorCode::ProposalKind.refuse(reasons::proposal_not_policy_change());
-    };
-    Ok((votes, policy))
+    if !votes.opened.has_veto_period() {
+        return ErrorCode::ProposalKind.refuse(reasons::proposal_has_no_veto_period());
+    }
+    Ok(votes)
 }
 
-/// Enacts an approved policy once its delay has elapsed.
+/// Enacts an approved change once its veto period has elapsed.
 ///
-/// Voids the proposal instead if the policy has been superseded or is no longer valid, or, without
-/// waiting for the delay, if too few of its approvals still count or a suspension blocks it.
+/// Voids the proposal instead if the change has been superseded or is no longer valid, or, without
+/// waiting, if too few of its approvals still count or a suspension blocks it.
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
-    let (votes, policy) = policy_of(state, id)?;
+    let votes = votes_of(state, id)?;
+    let Opened { subject, initiator, quorums, delay_s, .. } = &votes.opened;
     let Some(approved_at) = votes.approved_at else {
-        return ErrorCode::PolicyDelay.refuse(reasons::policy_change_not_approved());
+        return ErrorCode::PolicyDelay.refuse(reasons::change_not_approved());
     };
-    let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
+    let in_force_at = approved_at.plus_seconds(*delay_s);
     if let Some(reason) = void_reason(state, state.proposal(id)) {
         return void(state, id, &reason);
     }
     if now < in_force_at {
-        return ErrorCode::PolicyDelay.refuse(reasons::policy_change_time_locked(in_force_at));
+        return ErrorCode::PolicyDelay.refuse(reasons::change_time_locked(in_force_at));
     }
-    if policy.version <= state.governance.in_force()?.policy.version {
-        return void(state, id, &reasons::superseded_by_newer_policy());
+    if let Subject::PolicyChange(policy) = subject {
+        if policy.version <= state.policy()?.version {
+            return void(state, id, &reasons::superseded_by_newer_policy());
+        }
+        // A wallet can have been created during the veto period.
+        if let Err(refusal) = policy.check_keeps_networks(state) {
+            return void(state, id, &refusal.reason);
+        }
     }
-    // A wallet can have been created during the time lock.
-    if let Err(refusal) = policy.check_keeps_networks(state) {
-        return void(state, id, &refusal.reason);
-    }
-    let changed = PolicyChanged { proposal: id, policy: policy.clone() };
-    match state.decide_governance(governance::Command::EnactPolicy(changed)) {
+    let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
+    match subject.action().execute(state, &approved) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),
         // Keep the refusal out of the log. Entries must replay identically, so storing it
         // would freeze the code and the order of every governance check.
-        Err(_) => void(state, id, &reasons::policy_no_longer_fits_governance()),
+        Err(_) => void(state, id, &reasons::change_no_longer_valid()),
     }
 }
 
-/// Vetoes an approved policy before it takes effect. Requires the security officer role.
+/// Vetoes an approved change before it takes effect. Requires the security officer role.
 pub(super) fn veto(state: &State, id: ProposalId, officer: UserId) -> DecisionResult {
     state.governance.in_force()?.require_role(officer, Role::Officer)?;
-    policy_of(state, id)?;
+    votes_of(state, id)?;
     state.decide_proposal(id, proposal::Command::Veto { user: officer })
 }

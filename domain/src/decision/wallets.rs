@@ -94,7 +94,18 @@ fn check_key(
     tiers::check_network(network, tier)?;
     tiers::check_clocks(governance, network, &signers)?;
     tiers::check_plan(state, plan, cosigners, tier, signers)?;
-    governance.policy.check_admits(network)
+    governance.policy.check_admits(network)?;
+    check_quorum_order(state, network)
+}
+
+/// Refuses the first wallet with real funds while one quorum could outvote a larger one. From then
+/// on, each change of the quorums or the policy is checked instead.
+pub(crate) fn check_quorum_order(state: &State, network: Network) -> Result<(), Refusal> {
+    if !network.may_have_real_funds() || state.may_have_real_funds() {
+        return Ok(());
+    }
+    let governance = state.governance.in_force()?;
+    governance.quorums.check_order(&governance.policy)
 }
 
 /// Refuses a planned wallet that couldn't be created now, so that it never reaches approvers.

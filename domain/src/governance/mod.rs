@@ -17,6 +17,7 @@ mod rights;
 mod rollback;
 mod service_account;
 mod signers;
+mod strictness;
 mod suspension;
 mod user;
 mod witnessing;

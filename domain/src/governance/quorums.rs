@@ -14,7 +14,8 @@ pub struct GovernanceQuorums {
     /// Approves a new policy, proofs of reserves and write-offs. Must require at least as many
     /// approvals as the policy's strictest rule.
     pub policy: Vec<Requirement>,
-    /// Approves changes to users, service accounts, signers, witnesses, roles and quorums.
+    /// Approves changes to users, service accounts, signers, witnesses, roles and quorums. With
+    /// real funds, it must require at least as many approvals as every other quorum.
     pub users: Vec<Requirement>,
     /// Approves key ceremonies, share refreshes and reshares, key rotations, and relabeling of
     /// wallets and signers.
@@ -27,7 +28,8 @@ pub struct GovernanceQuorums {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compliance: Vec<Requirement>,
     /// The veto period in seconds: how long an approved policy waits before it takes effect, so
-    /// that any security officer can veto it.
+    /// that any security officer can veto it. With real funds, it also applies to new approvers,
+    /// approval keys, observers, signers and witnesses, and to weaker quorums.
     pub policy_delay_s: u64,
 }
 

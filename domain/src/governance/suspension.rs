@@ -135,10 +135,10 @@ impl ActiveGovernance {
         checked.or_else(|refusal| if self.is_recovery(subject) { Ok(()) } else { Err(refusal) })
     }
 
-    /// Returns a security officer who is suspended, and so can't veto a policy change.
-    pub(crate) fn suspended_officer(&self) -> Option<UserId> {
-        let mut suspended = self.suspensions.iter().map(|(user, _)| user);
-        suspended.find(|user| self.enrolled_with(*user, Role::Officer).is_ok())
+    /// Returns the security officers who are suspended, and so can't veto a change.
+    pub(crate) fn suspended_officers(&self) -> impl Iterator<Item = UserId> {
+        let suspended = self.suspensions.iter().map(|(user, _)| user);
+        suspended.filter(|user| self.enrolled_with(*user, Role::Officer).is_ok())
     }
 
     /// Validates a new suspension.

@@ -114,6 +114,13 @@ impl Opened {
     pub fn approval_ends_at(&self) -> Timestamp {
         self.expires_at.plus_seconds(self.delay_s)
     }
+
+    /// Whether the proposal takes effect only with [`crate::Command::EnactProposal`], and can be
+    /// vetoed until then. A transfer's time lock is separate: it is stopped, not vetoed.
+    pub const fn has_veto_period(&self) -> bool {
+        matches!(self.subject, Subject::PolicyChange(_))
+            || (self.delay_s > 0 && !matches!(self.subject, Subject::Transfer(_)))
+    }
 }
 
 impl Approved {

@@ -127,6 +127,10 @@ crate::define_reasons! {
         next "Assign it to another user first";
     veto_period_too_long(max: TimeSpan) =
         "the veto period (`policy_delay_s`) can be at most {max}";
+    users_quorum_too_weak(approvals: usize, quorum: &str, required: usize) =
+        "with real funds, the `users` quorum must be the largest, but it takes {approvals} \
+         approvals and the {quorum} quorum takes {required}",
+        next "Raise the `users` quorum to at least {required} approvals";
     policy_quorum_too_weak(approvals: usize, required: usize) =
         "changing the policy would take {approvals} approvals, but some transfers take {required}",
         next "Raise the `policy` quorum to at least {required} approvals";

@@ -17,12 +17,15 @@ crate::define_reasons! {
         "the request's initiator, {user}, is suspended",
         next "Ask a quorum to reinstate them, or let another user submit the request";
     officer_cannot_veto(user: UserId) =
-        "the policy can't change while security officer {user} is suspended, and so can't veto it",
+        "security officer {user} is suspended, and so can't veto this change",
         next "Ask a quorum to reinstate or remove them first";
     vetoed_by_security_officer(user: UserId) = "security officer {user} vetoed the request";
     superseded_by_newer_policy() = "another policy took effect first";
-    policy_no_longer_fits_governance() =
-        "the policy is no longer valid under the current governance configuration",
+    veto_period_extended() =
+        "the change now needs a longer veto period than when it was proposed",
+        next "Propose it again";
+    change_no_longer_valid() =
+        "the change is no longer valid under the current governance configuration",
         next "Propose it again to see which check fails";
 
     not_screened_in_time() = "the transfer did not pass compliance screening by its deadline";

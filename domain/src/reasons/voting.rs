@@ -46,12 +46,12 @@ crate::define_reasons! {
         next "Propose it again, based on the current policy";
     proposal_not_open(proposal: ProposalId) =
         "proposal {proposal} is not open";
-    proposal_not_policy_change() =
-        "the proposal is not a policy change";
-    policy_change_not_approved() =
-        "the policy change has not reached its quorum";
-    policy_change_time_locked(until: Timestamp) =
-        "the policy change is time-locked until {until}, so that any security officer can veto it";
+    proposal_has_no_veto_period() =
+        "the proposal has no veto period";
+    change_not_approved() =
+        "the change has not reached its quorum";
+    change_time_locked(until: Timestamp) =
+        "the change is time-locked until {until}, so that any security officer can veto it";
     bulk_approval_kind_unsupported(limit: usize) =
         "only transfers, and book transfers with up to {limit} accounts, can be approved in bulk",
         next "Vote on this proposal individually";

@@ -86,6 +86,7 @@ mod time_locks;
 mod tokens;
 mod travel_rule;
 mod unsolicited;
+mod veto_period;
 mod withdrawals;
 
 use proptest::test_runner::{Config, RngSeed};

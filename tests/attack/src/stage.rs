@@ -549,10 +549,15 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     if cast.has(Safeguard::LightningNode) {
         heist.create_node_wallet();
     }
+    // The sibling is on a mainnet, so later enrollments would wait for the veto period.
+    let is_observed = !cast.observed_scopes().is_empty();
+    if is_observed {
+        heist.enroll_observers();
+    }
     if layout.network.has_siblings() {
         heist.extend_wallet();
     }
-    if !cast.observed_scopes().is_empty() {
+    if is_observed {
         heist.require_observers();
     }
     if cast.has(Safeguard::LightningNode) {
@@ -698,7 +703,7 @@ impl Heist {
         }
     }
 
-    fn require_observers(&mut self) {
+    fn enroll_observers(&mut self) {
         let cast = Arc::clone(&self.cast);
         for observer in &cast.observers {
             let service_account = ServiceAccount {
@@ -711,7 +716,10 @@ impl Heist {
             };
             self.propose(Subject::Users(UserChange::EnrollServiceAccount(service_account)));
         }
-        let proposal = self.propose(cast.policy(2, false).into());
+    }
+
+    fn require_observers(&mut self) {
+        let proposal = self.propose(self.cast.policy(2, false).into());
         self.witness();
         self.wait(POLICY_DELAY_S);
         self.submit(Command::EnactProposal { proposal });

@@ -87,7 +87,7 @@ pub(in crate::policy) fn is_quorum(require: &[Requirement]) -> bool {
 ///
 /// If `old` is below the minimum quorum, it let no transfer pass on its own, so any change could
 /// loosen the policy and only an identical list qualifies.
-pub(in crate::policy) fn requires_at_least(new: &[Requirement], old: &[Requirement]) -> bool {
+pub(crate) fn requires_at_least(new: &[Requirement], old: &[Requirement]) -> bool {
     let kept = |old: &Requirement| {
         new.iter().any(|now| now.group == old.group && now.approvals >= old.approvals)
     };

@@ -23,7 +23,8 @@ mod permit;
 mod tiers;
 mod velocity;
 
-pub(super) use approvals::{check_requirements, is_quorum, requires_at_least};
+pub(crate) use approvals::requires_at_least;
+pub(super) use approvals::{check_requirements, is_quorum};
 pub(crate) use book_velocity::BookDebit;
 pub use cleared::{ArrivedDeposit, MAX_SCREENING_AGE_S};
 pub use hours::Day;

@@ -6,6 +6,7 @@ use super::{prelude::*, rotate::describe_wallet};
 use crate::{
     Network, WalletId,
     approval_message::policy::describe_rule,
+    decision::check_quorum_order,
     key,
     wallet::{self, ActiveWallet, Created, SiblingLinked},
 };
@@ -28,6 +29,7 @@ impl ProposalAction for ExtendWallet {
                 .refuse(reasons::sibling_not_extendable(sibling.original));
         }
         check_network(state, original, self.network)?;
+        check_quorum_order(state, self.network)?;
         let id = self.wallet.sibling(self.network);
         let created = Created { network: self.network, key: original.key, tier: original.tier };
         let linked = SiblingLinked { original: self.wallet, proposal: approved.id };

@@ -56,7 +56,7 @@ use crate::{
     approval_message::{LabelResolver, Message},
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
-    governance::{ActiveGovernance, Role, SignerChange, UserChange},
+    governance::{Role, SignerChange, UserChange},
     key::KeyChange,
     policy::{Policy, Quorums},
     transfer::Command,
@@ -203,12 +203,12 @@ pub(crate) trait ProposalAction {
         self.execute(state, if_approved).map(drop)
     }
 
-    /// Returns the time lock after approval, in seconds.
-    fn delay_s(&self, _governance: &ActiveGovernance) -> u64 {
-        0
+    /// Returns whether the action must wait for the veto period after its approval.
+    fn needs_veto_period(&self, _state: &State) -> bool {
+        false
     }
 
-    /// Returns the events that follow immediately when the quorum is reached.
+    /// Returns the events that follow when the quorum is reached and any veto period has passed.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
 
     /// Returns whether further steps follow [`Self::execute`]. If so, the proposal stays approved

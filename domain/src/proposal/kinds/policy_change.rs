@@ -2,25 +2,25 @@
 //! officer can veto it.
 
 use super::prelude::*;
-use crate::{approval_message::policy, governance::ActiveGovernance, policy::Policy};
+use crate::{
+    approval_message::policy,
+    governance::{Command, PolicyChanged},
+    policy::Policy,
+};
 
 impl ProposalAction for Policy {
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        state.governance.in_force()?.check_next_policy(self)?;
-        self.check_keeps_networks(state)
-    }
-
-    fn delay_s(&self, governance: &ActiveGovernance) -> u64 {
-        governance.quorums.policy_delay_s
-    }
-
-    /// Does nothing yet: [`crate::Command::EnactProposal`] enacts the policy after the time lock.
-    fn execute(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
-        Ok(Events::default())
-    }
-
-    fn stays_approved(&self) -> bool {
+    fn needs_veto_period(&self, _: &State) -> bool {
         true
+    }
+
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+        let changed = PolicyChanged { proposal: approved.id, policy: self.clone() };
+        let events = state.decide_governance(Command::EnactPolicy(changed))?;
+        self.check_keeps_networks(state)?;
+        if state.may_have_real_funds() {
+            state.governance.in_force()?.quorums.check_order(self)?;
+        }
+        Ok(events)
     }
 
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {

@@ -12,6 +12,11 @@ use crate::{
 };
 
 impl ProposalAction for SignerChange {
+    /// A new signer can be given key shares, and a connected one is also a witness.
+    fn needs_veto_period(&self, state: &State) -> bool {
+        matches!(self, Self::Enroll(_)) && state.may_have_real_funds()
+    }
+
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
         let events = state.decide_governance(Command::ChangeSigners(changed))?;

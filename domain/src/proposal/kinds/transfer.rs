@@ -6,9 +6,8 @@
 use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Reason, Timestamp, TransferId,
-    account::ActiveAccount, approval_message::house_mark, decision::holds,
-    governance::ActiveGovernance, policy::Label, proposal::Proposal, transfer::BatchWithdrawal,
-    transfer::Command,
+    account::ActiveAccount, approval_message::house_mark, decision::holds, policy::Label,
+    proposal::Proposal, transfer::BatchWithdrawal, transfer::Command,
 };
 
 /// A proposal to carry out a transfer, with the results of its policy evaluation.
@@ -47,10 +46,6 @@ pub enum TransferAnomaly {
 }
 
 impl ProposalAction for ProposedTransfer {
-    fn delay_s(&self, _: &ActiveGovernance) -> u64 {
-        self.delay_s
-    }
-
     fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         state.decide_transfer(self.intent.transfer, Command::Approve)
     }

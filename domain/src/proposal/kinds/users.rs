@@ -14,12 +14,22 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 
 impl ProposalAction for UserChange {
+    fn needs_veto_period(&self, state: &State) -> bool {
+        state.governance.in_force().is_ok_and(|governance| self.extends_trust(governance))
+            && state.may_have_real_funds()
+    }
+
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // The secret for a proof of reserves is derived from the log's key, so the key must not
         // change while a proof is open.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
             return ErrorCode::ReservesState
                 .refuse(reasons::log_keys_in_use_by_reserves(epoch.number));
+        }
+        if let Self::ChangeQuorums(quorums) = self
+            && state.may_have_real_funds()
+        {
+            quorums.check_order(state.policy()?)?;
         }
         let changed = UsersChanged { proposal: approved.id, change: self.clone() };
         state.decide_governance(Command::ChangeUsers(changed))

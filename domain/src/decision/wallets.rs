@@ -91,6 +91,11 @@ fn check_key(
         return ErrorCode::WalletState
             .refuse(reasons::key_protocol_wrong_network(plan.protocol.name(), network));
     }
+    // Deposits and internal transfers to such a wallet would be a way out of custody that
+    // only the `keys` quorum has approved.
+    if network.may_have_real_funds() && cosigners >= usize::from(plan.threshold) {
+        return ErrorCode::WalletState.refuse(reasons::cosigners_reach_threshold(network));
+    }
     tiers::check_network(network, tier)?;
     tiers::check_clocks(governance, network, &signers)?;
     tiers::check_plan(state, plan, cosigners, tier, signers)?;

@@ -74,6 +74,10 @@ crate::define_reasons! {
         "the key could never sign: it requires cosignatures from {required} witnesses, and the log \
          has {witnesses}",
         next "Add external witnesses, or use fewer connected participants";
+    cosigners_reach_threshold(network: Network) =
+        "the key can't hold funds on {network}, because its external cosigners could spend them \
+         without any approval",
+        next "Use a key with fewer external cosigners than its threshold";
     key_protocol_wrong_network(protocol: &str, network: Network) =
         "a {protocol} key can't sign transactions on {network}";
     address_owner_wrong_asset(asset: Asset, network: Network) =

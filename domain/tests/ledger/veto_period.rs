@@ -1,6 +1,7 @@
 //! Tests that, with real funds, no quorum can outvote a larger one or skip the veto period.
 
 use crate::{
+    commands::{frost_plan, open_account},
     genesis::*,
     governance::{change, proposal_id, propose, refused},
     institution::*,
@@ -8,16 +9,16 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, ErrorCode, KeyId, Network, UserId, WalletId,
+    Amount, Command, ErrorCode, KeyId, Network, UserId, WalletId,
     approval_message::Vote,
     governance::{
         ActiveGovernance, GovernanceConfig, GovernanceQuorums, Role, ServiceAccount, SignerChange,
         UserChange, Witnessing,
     },
-    key::CeremonyPlan,
-    policy::Approvals,
+    key::{CeremonyPlan, Protocol},
+    policy::{Approvals, RuleEffect},
     proposal::{ClosedProposal, ExtendWallet, Proposal, Subject},
-    wallet::Tier,
+    wallet::{Rotation, Tier},
 };
 use uuid::Uuid;
 
@@ -46,7 +47,7 @@ fn create(key: KeyId, tier: Tier) -> Command {
 fn generate(ledger: &mut TestLedger, n: u128, threshold: u16) -> KeyId {
     let key = KeyId(Uuid::from_u128(0xc00 + n));
     let participants = (1..=4).map(signer).collect();
-    let plan = CeremonyPlan { key, threshold, participants, ..crate::commands::frost_plan() };
+    let plan = CeremonyPlan { key, threshold, participants, ..frost_plan() };
     ledger.generate_key(plan, 0xd00 + n);
     key
 }
@@ -248,4 +249,58 @@ fn a_suspended_officer_can_get_a_new_key() {
     ledger.wait(VETO_S);
     ledger.run(enact(1));
     assert_eq!(in_force(&ledger).users[&OLA].approval_keys.len(), 2);
+}
+
+#[test]
+fn a_rotation_to_a_less_protected_wallet_is_approved_like_a_policy_change() {
+    let wallet = WalletId(Uuid::from_u128(0xc00));
+    let for_wallet = |id: u128, effect: RuleEffect| {
+        let mut scoped = rule("scoped", effect);
+        scoped.scope.wallets = [WalletId(Uuid::from_u128(id))].into();
+        scoped.scope.clients = [CLIENT].into();
+        Some(scoped)
+    };
+    for (threshold, tier, scoped, is_weaker) in [
+        (3, Tier::Warm, None, false),
+        (2, Tier::Warm, None, true),
+        (3, Tier::Hot, None, true),
+        (3, Tier::Warm, for_wallet(0xc00, RuleEffect::Forbid), true),
+        (3, Tier::Warm, for_wallet(0xc01, RuleEffect::Forbid), false),
+        (3, Tier::Warm, for_wallet(0xc01, RuleEffect::Permit), true),
+    ] {
+        let mut config = config();
+        config.quorums.policy = quorum(3, "treasury");
+        config.quorums.users = quorum(3, "treasury");
+        config.policy.rules.extend(scoped);
+        config.signers.extend([8, 9].map(simulated_signer));
+        let mut ledger = go_live(TestLedger::new(config));
+        let key = KeyId(Uuid::from_u128(0xc01));
+        let participants = [3, 4, 8, 9].map(signer).into();
+        ledger.generate_key(CeremonyPlan { key, threshold, participants, ..frost_plan() }, 0xd01);
+        ledger.run(create(key, tier));
+        let (successor, fee_account, fee) = (WalletId(key.0), LTC_ACCOUNT, Amount::new(1_000));
+        ledger.run(open_account(fee_account, CLIENT, Network::BITCOIN.native_asset()));
+        let rotation = Rotation { wallet, successor, fee_account, max_fee: fee, fee_total: fee };
+        let is_rotated = |ledger: &TestLedger| {
+            ledger.state.wallets[&wallet].active().unwrap().rotation.is_some()
+        };
+        ledger.run(propose(&ledger, 1, rotation.into()));
+        ledger.approve(proposal_id(1), &[ANN, BEN]);
+        if is_weaker {
+            ledger.approve(proposal_id(1), &[CAT]);
+            assert!(!is_rotated(&ledger));
+            ledger.wait(VETO_S);
+            ledger.run(enact(1));
+        }
+        assert!(is_rotated(&ledger));
+    }
+}
+
+#[test]
+fn external_cosigners_never_control_real_funds() {
+    let mut ledger = TestLedger::new(config());
+    let plan = CeremonyPlan { protocol: Protocol::MultisigP2wsh, ..frost_plan() };
+    ledger.generate_multisig(plan, 2, proposal_id(1));
+    ledger.prove_multisig(FROST_KEY);
+    ledger.refused(create(FROST_KEY, Tier::Hot), ErrorCode::WalletState);
 }

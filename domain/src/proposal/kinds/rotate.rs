@@ -3,15 +3,30 @@
 //!
 //! Approving the rotation also approves a fee budget for the rotation transfers that move the
 //! funds.
+//!
+//! Moving real funds to a less protected wallet has the effect of a policy change, so it takes as
+//! many approvals and waits for the veto period.
 
 use super::{prelude::*, transfer::describe_fee_account};
 use crate::{
     WalletId,
     approval_message::cost_bearer_mark,
+    policy::{EffectKind, Policy, RuleEffect, Scope},
     wallet::{self, ActiveWallet, Rotation, RotationApproved},
 };
 
 impl ProposalAction for Rotation {
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        let governance = state.governance.in_force()?;
+        let policy = governance.quorums(&governance.quorums.policy);
+        let is_too_small = default_quorums.approvals() < policy.approvals();
+        Ok(if is_too_small && self.needs_veto_period(state) { policy } else { default_quorums })
+    }
+
+    fn needs_veto_period(&self, state: &State) -> bool {
+        weakens_protection(state, self).unwrap_or(true)
+    }
+
     /// Earlier rotation transfers count toward the total fee budget, so a repeated rotation must
     /// leave room for at least one more.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
@@ -63,6 +78,41 @@ impl ProposalAction for Rotation {
             .field("Stays behind:", stays)
             .field("From then on:", phrase!("wallet {} {}", wallet, afterwards))
     }
+}
+
+/// Whether the rotation moves real funds to a warmer tier, to a key that needs fewer signers, or out
+/// of the scope of a policy rule.
+fn weakens_protection(state: &State, rotation: &Rotation) -> Result<bool, Refusal> {
+    let old = state.active_wallet(rotation.wallet)?;
+    let new = state.active_wallet(rotation.successor)?;
+    if !old.network.may_have_real_funds() {
+        return Ok(false);
+    }
+    // External cosigners enforce nothing, and their keys may be the proposer's.
+    let signers_needed = |wallet: &ActiveWallet| {
+        let key = state.key(wallet.key).existing();
+        key.map(|key| usize::from(key.plan.threshold).saturating_sub(key.cosigners.len()))
+    };
+    let before = rules_of(state.policy()?, rotation.wallet, old);
+    let after = rules_of(state.policy()?, rotation.successor, new);
+    let mut lost = before.iter().filter(|rule| !after.contains(rule));
+    let mut gained = after.iter().filter(|rule| !before.contains(rule));
+    Ok(new.tier < old.tier
+        || signers_needed(new)? < signers_needed(old)?
+        || lost.any(|(effect, _)| effect.kind() != EffectKind::Permit)
+        || gained.any(|(effect, _)| effect.kind() == EffectKind::Permit))
+}
+
+/// Returns the rules that can apply to a wallet, without the conditions that select the wallet.
+fn rules_of<'a>(
+    policy: &'a Policy,
+    id: WalletId,
+    wallet: &ActiveWallet,
+) -> Vec<(&'a RuleEffect, Scope)> {
+    let rules = policy.rules.iter();
+    let rules = rules.filter(|rule| rule.can_apply(policy, id, wallet.network, wallet.tier));
+    let widened = |scope| Scope { wallets: [].into(), wallet_tiers: [].into(), ..scope };
+    rules.map(|rule| (&rule.effect, widened(rule.scope.clone()))).collect()
 }
 
 /// Checks that the fee account is in the network's native asset, and that the max fee isn't zero.

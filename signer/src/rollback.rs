@@ -8,10 +8,9 @@
 use std::path::Path;
 
 use strongroom_domain::{
-    Command, Digest, Head, RecordedEntry, Refusal, Stream,
+    Command, Digest, Head, RecordedEntry, Refusal,
     audit::VerifiedState,
-    freeze::FreezeEvent,
-    governance::{ActiveGovernance, GovernanceEvent, LogRolledBack},
+    governance::{ActiveGovernance, LogRolledBack},
 };
 
 use crate::{
@@ -153,12 +152,11 @@ pub(crate) fn finish(
     if acknowledged.position > from.position {
         return Ok(0);
     }
-    let events = [
-        (Stream::Governance, GovernanceEvent::from(certificate.clone()).into()),
-        (Stream::Freezes, FreezeEvent::from(certificate.to_freeze()).into()),
-    ];
+    // The rollback entry's events depend on the state, so recognize it by its command: a payload
+    // without events, less its closing bracket.
     let command = Command::RollBackLog(certificate.clone());
-    let continued = RecordedEntry::payload(&command, &events).unwrap_or_default();
+    let mut continued = RecordedEntry::payload(&command, &[]).unwrap_or_default();
+    continued.pop();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {
         tracing::warn!(bytes = cut, entry = %from.position, "removed the abandoned end of the log copy");

@@ -365,5 +365,5 @@ fn initialize_log(state: &State, initialized: governance::Initialized) -> Decisi
 fn roll_back_log(state: &State, certificate: governance::LogRolledBack) -> DecisionResult {
     let frozen = Events::one(Stream::Freezes, FreezeEvent::from(certificate.to_freeze()));
     let command = governance::Command::RollBack { certificate, head: state.head };
-    Ok(state.decide_governance(command)?.and(frozen))
+    Ok(state.decide_governance(command)?.and(frozen).and(veto_period::void_after_rollback(state)?))
 }

@@ -65,3 +65,11 @@ pub(super) fn veto(state: &State, id: ProposalId, officer: UserId) -> DecisionRe
     votes_of(state, id)?;
     state.decide_proposal(id, proposal::Command::Veto { user: officer })
 }
+
+/// Voids every change that is in its veto period, because a rollback may have dropped its veto.
+pub(super) fn void_after_rollback(state: &State) -> DecisionResult {
+    let is_waiting =
+        |id: &&ProposalId| votes_of(state, **id).is_ok_and(|votes| votes.approved_at.is_some());
+    let waiting = state.opened_at.keys().filter(is_waiting);
+    waiting.map(|id| void(state, *id, &reasons::veto_may_be_lost())).collect()
+}

@@ -80,7 +80,7 @@ events! {
     pub struct LogRolledBack = "governance.log_rolled_back" {
         /// Where the log continues, and what it abandons.
         pub rollback: Rollback,
-        /// Signatures from approvers who together meet the quorum for policy changes.
+        /// Signatures from approvers who together meet the quorum for rollbacks.
         pub signatures: Vec<RollbackSignature>,
     }
 }

@@ -1,6 +1,6 @@
 //! Rollback: continuing the log from an earlier entry after all copies of the later ones are lost.
 //!
-//! A signer that has seen a lost entry rejects any replacement for it until the policy quorum has
+//! A signer that has seen a lost entry rejects any replacement for it until a quorum has
 //! signed a rollback certificate ([`LogRolledBack`]), which this module verifies. The log also gets
 //! a new origin (its name in checkpoints), so that checkpoints of the two histories can't be
 //! confused.
@@ -69,7 +69,7 @@ impl LogRolledBack {
     /// # Errors
     ///
     /// Refuses a certificate that names another log or head, has a stale number, abandons no entry,
-    /// or lacks valid signatures from the policy quorum.
+    /// or lacks valid signatures from the `policy` quorum, or the `users` quorum if that is larger.
     pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
         let Rollback { log, number, abandoned, from } = &self.rollback;
         let refuse = |reason: Reason| ErrorCode::LogRollback.refuse(reason);
@@ -96,8 +96,7 @@ impl LogRolledBack {
     }
 
     fn check_signatures(&self, governance: &ActiveGovernance) -> Result<(), Refusal> {
-        // Rollbacks use the policy quorum, because it is the strictest.
-        let quorums = governance.quorums(&governance.quorums.policy);
+        let quorums = governance.quorums(governance.quorums.for_rollbacks());
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
             // Suspended approvers count: no one can be reinstated until the log runs again.

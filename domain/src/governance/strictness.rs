@@ -55,6 +55,11 @@ impl GovernanceQuorums {
         }
     }
 
+    /// Returns the quorum that signs rollbacks, which can undo changes to both the policy and users.
+    pub(super) fn for_rollbacks(&self) -> &[Requirement] {
+        if approvals(&self.users) > approvals(&self.policy) { &self.users } else { &self.policy }
+    }
+
     /// Whether these quorums require everything that `old` does, with no shorter veto period.
     fn tighten(&self, old: &Self) -> bool {
         let Self { policy, users, keys, release, compliance, policy_delay_s } = self;

@@ -174,9 +174,9 @@ crate::define_reasons! {
     rollback_signature_invalid(user: UserId) =
         "the signature of user {user} is not valid for this rollback";
     rollback_quorum_not_reached(signed: usize, required: usize) =
-        "the rollback's signatures don't satisfy the policy quorum ({signed} given, {required} \
-         required)",
-        next "Collect the missing signatures from each of its groups";
+        "the rollback's signatures don't satisfy its quorum ({signed} given, {required} required)",
+        next "Collect signatures from each group of the `policy` quorum, or of `users` if that is \
+              larger";
     protocol_version_unsupported(version: u32, newest: u32) =
         "the log's protocol version needs release {version}.0 or newer, but this build supports \
          only versions up to {newest}",

@@ -21,6 +21,9 @@ crate::define_reasons! {
         next "Ask a quorum to reinstate or remove them first";
     vetoed_by_security_officer(user: UserId) = "security officer {user} vetoed the request";
     superseded_by_newer_policy() = "another policy took effect first";
+    veto_may_be_lost() =
+        "the log was rolled back into the change's veto period, so a veto may have been lost",
+        next "Propose it again";
     veto_period_extended() =
         "the change now needs a longer veto period than when it was proposed",
         next "Propose it again";

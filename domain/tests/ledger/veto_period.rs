@@ -304,3 +304,16 @@ fn external_cosigners_never_control_real_funds() {
     ledger.prove_multisig(FROST_KEY);
     ledger.refused(create(FROST_KEY, Tier::Hot), ErrorCode::WalletState);
 }
+
+#[test]
+fn a_rollback_erases_no_veto_and_outvotes_no_larger_users_quorum() {
+    let mut ledger = mainnet();
+    change(&mut ledger, 1, set_quorums(|quorums| quorums.users = quorum(3, "treasury")));
+    change(&mut ledger, 2, add_key(CAT));
+    ledger.approve(proposal_id(2), &[CAT]);
+    ledger.wait(VETO_S);
+    let by_policy_quorum = Command::RollBackLog(ledger.certificate(1, &[ANN, BEN]));
+    ledger.refused(by_policy_quorum, ErrorCode::LogRollback);
+    ledger.run(Command::RollBackLog(ledger.certificate(1, &[ANN, BEN, CAT])));
+    ledger.refused(enact(2), ErrorCode::ProposalNotOpen);
+}

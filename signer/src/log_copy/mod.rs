@@ -246,8 +246,8 @@ impl LogCopy {
     /// Removes everything after the entry `last` for a rollback, and returns the number of bytes
     /// removed.
     ///
-    /// Does nothing if the next entry's payload is `continued` (the rollback entry itself), so it
-    /// is safe to repeat after a crash.
+    /// Does nothing if the next entry's payload starts with `continued` (the rollback's command), so
+    /// it is safe to repeat after a crash.
     pub fn truncate(path: &Path, last: Position, continued: &[u8]) -> Result<u64, LogCopyError> {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
@@ -262,7 +262,8 @@ impl LogCopy {
             end = end.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
         }
         // An unreadable entry was never acknowledged, so it can be removed.
-        let is_continued = matches!(reader.read(&mut pair), Ok(true)) && pair.payload == continued;
+        let is_continued =
+            matches!(reader.read(&mut pair), Ok(true)) && pair.payload.starts_with(continued);
         let cut = length.saturating_sub(end);
         if is_continued || cut == 0 {
             return Ok(0);

@@ -339,8 +339,8 @@ impl Follower {
     /// This proves that those entries existed by then, so their waiting periods count from that
     /// time even if they reached this signer later. Returns whether any waiting period's start
     /// moved.
-    pub fn prove(&mut self, mark: ArrivalMark) -> bool {
-        self.replayed.arrivals.prove(mark)
+    pub fn prove(&mut self, mark: ArrivalMark, now: Timestamp) -> bool {
+        self.replayed.arrivals.prove(mark, now)
     }
 
     /// Takes the arrival times that haven't been written to the journal yet.

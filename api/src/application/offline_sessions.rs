@@ -158,7 +158,11 @@ impl Application {
         super::log::position_after(after)?;
         let mut checkpoints = self.custody()?.checkpoints.for_medium(after);
         if medium.small.unwrap_or_default() {
-            checkpoints = needed_checkpoints(&checkpoints, &approval_times);
+            let veto_period_s = self.bus().read(|state| {
+                state.governance.in_force().map(|governance| governance.quorums.policy_delay_s)
+            })?;
+            let veto_start = (self.bus().now().micros() / 1_000_000).saturating_sub(veto_period_s);
+            checkpoints = needed_checkpoints(&checkpoints, &approval_times, veto_start);
         }
         let checkpoints = checkpoints.iter().map(|checkpoint| checkpoint.text.clone()).collect();
         Ok(views::OfflineSessionMedium { signer: signer.to_string(), after, checkpoints })
@@ -216,12 +220,17 @@ fn approval_times(state: &State) -> Vec<u64> {
 
 /// Keeps the first checkpoint after each approval, because signers measure the withdrawal's time
 /// lock from it. Also keeps all of the newest size: there can be several, which together have the
-/// newest cosignature of each witness.
+/// newest cosignature of each witness. And keeps the last one before `veto_start`, which proves that
+/// the veto periods of all earlier approvals are over. Times are in Unix seconds.
 fn needed_checkpoints(
     checkpoints: &[Arc<CosignedCheckpoint>],
     approval_times: &[u64],
+    veto_start: u64,
 ) -> Vec<Arc<CosignedCheckpoint>> {
     let newest = checkpoints.last().map_or(0, |last| last.head.size);
+    let veto_start = UNIX_EPOCH.checked_add(Duration::from_secs(veto_start));
+    let before_veto =
+        checkpoints.iter().rposition(|checkpoint| Some(checkpoint.since) < veto_start);
     let is_first = |index: usize, checkpoint: &CosignedCheckpoint| {
         approval_times.iter().any(|seconds| {
             let approved_at = UNIX_EPOCH.checked_add(Duration::from_secs(*seconds));
@@ -233,8 +242,10 @@ fn needed_checkpoints(
         })
     };
     let needed = |(index, checkpoint): (usize, &Arc<CosignedCheckpoint>)| {
-        (checkpoint.head.size == newest || is_first(index, checkpoint))
-            .then(|| Arc::clone(checkpoint))
+        (checkpoint.head.size == newest
+            || before_veto == Some(index)
+            || is_first(index, checkpoint))
+        .then(|| Arc::clone(checkpoint))
     };
     checkpoints.iter().enumerate().filter_map(needed).collect()
 }

@@ -146,10 +146,17 @@ pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) ->
 }
 
 /// Returns whether a refusal is transient: the signer lags behind or lacks a recent checkpoint, a
-/// clock is wrong, or there is an emergency halt, which ends when a quorum lifts it.
+/// clock is wrong, a veto period is still running by the signer's clock, or there is an emergency
+/// halt, which ends when a quorum lifts it.
 const fn ends_by_itself(code: ErrorCode) -> bool {
     wants_checkpoint(code)
-        || matches!(code, ErrorCode::SignerLogBehind | ErrorCode::SignerClock | ErrorCode::Frozen)
+        || matches!(
+            code,
+            ErrorCode::SignerLogBehind
+                | ErrorCode::SignerClock
+                | ErrorCode::TimeLock
+                | ErrorCode::Frozen
+        )
 }
 
 /// Groups private messages by receiver, ordered by sender. Drops messages with a forged sender,

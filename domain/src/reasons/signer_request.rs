@@ -44,8 +44,8 @@ crate::define_reasons! {
         "the time lock doesn't end until {ends_at} by the signer's clock";
     signer_saw_approval_late(ends_at: Timestamp) =
         "the signer received the approval late, so its time lock ends at {ends_at}";
-    signer_saw_policy_late(ends_at: Timestamp) =
-        "the signer received the current policy late, so its time lock ends at {ends_at}";
+    signer_saw_change_late(ends_at: Timestamp) =
+        "the signer received the approval of a change late, so its veto period ends at {ends_at}";
     signer_saw_destination_late(ends_at: Timestamp) =
         "the signer received the allowlist entry late, so its cooling-off period ends at \
          {ends_at}";

@@ -24,12 +24,13 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Address, ErrorCode, Event, Network, ProposalId, Reason, RecordedEvent, Refusal, SignerId,
     State, Stream, Timestamp, TransferId, as_list,
-    governance::{GovernanceEvent, PolicyChanged, SignerChange},
+    governance::{GovernanceEvent, PolicyChanged, SignerChange, UserChange},
     policy::MAX_WAIT_S,
     proposal::{Proposal, ProposalEvent, Subject},
     reasons,
     transfer::{Requested, Transfer, TransferEvent},
     usage::{self, LateRequests, SeenAt},
+    wallet::WalletEvent,
 };
 
 pub use marks::ArrivalMark;
@@ -41,8 +42,8 @@ use marks::{ArrivalMarks, WaitingTime, is_timely};
 pub enum WaitStart {
     /// The approval of a transfer with a time lock.
     Transfer(TransferId),
-    /// The approval of a policy change that takes effect after a delay.
-    Policy(ProposalId),
+    /// The approval of a change that takes effect after the veto period.
+    Change(ProposalId),
     /// A policy change that adds allowlist destinations, which starts their cooling-off period.
     Listed(ProposalId),
 }
@@ -91,6 +92,20 @@ fn now_lower_bound(recorded: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
     recorded.time.min(now)
 }
 
+/// The veto period of a change that the log has enacted.
+#[derive(Serialize, Deserialize)]
+struct VetoPeriod {
+    wait: WaitingTime,
+    delay_s: u64,
+    adds_witnesses: bool,
+}
+
+impl VetoPeriod {
+    fn is_running(&self, now: Timestamp) -> bool {
+        now < self.wait.starts_at().plus_seconds(self.delay_s)
+    }
+}
+
 /// Tracks the arrival times that still matter: those of unfinished waiting periods and of late
 /// transfer requests. Serialized as part of the signer's snapshots.
 #[derive(Default, Serialize, Deserialize)]
@@ -110,12 +125,12 @@ pub struct Arrivals {
     /// The position of the entry that enrolled this signer, or 0 if it was there from genesis. Up
     /// to this entry, requests and destinations count from their timestamps.
     trusted: u64,
-    /// The waiting periods of open transfers, and of policies that aren't in force yet.
+    /// The waiting periods of open transfers, and of changes that aren't in force yet.
     #[serde(with = "as_list")]
     waits: BTreeMap<WaitStart, WaitingTime>,
-    /// Policies that took effect after a delay, with that delay in seconds. No transaction is
-    /// signed until it has also elapsed by this signer's clock.
-    policies: Vec<(WaitingTime, u64)>,
+    /// Changes that took effect after a veto period. No transaction is signed, and no key is
+    /// reshared, until it has also elapsed by this signer's clock.
+    enacted: Vec<VetoPeriod>,
     /// Allowlist additions that arrived late, by the proposal that made them.
     listed: BTreeMap<ProposalId, (WaitingTime, BTreeSet<(Network, Address)>)>,
     /// Transfer requests that arrived late, which count toward velocity limits from their arrival.
@@ -162,28 +177,26 @@ impl Arrivals {
                 self.record_transfer_event(id, event, recorded, state, now);
             }
             (Stream::Proposal(id), Event::Proposal(ProposalEvent::QuorumReached(_)))
-                if delay_of_policy(state, id) > 0 =>
+                if veto_period_s(state, id) > 0 =>
             {
-                let wait = self.record_waiting_time(WaitStart::Policy(id), recorded, now);
-                self.waits.insert(WaitStart::Policy(id), wait);
+                let wait = self.record_waiting_time(WaitStart::Change(id), recorded, now);
+                self.waits.insert(WaitStart::Change(id), wait);
             }
             (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
-                // No transaction is signed until a policy's delay has elapsed by this signer's
-                // clock (see `require_delays_elapsed`), so prune only delays that have certainly
-                // elapsed.
-                let now_lower_bound = now_lower_bound(recorded, now);
-                self.policies.retain(|(wait, delay_s)| {
-                    wait.starts_at().plus_seconds(*delay_s) > now_lower_bound
-                });
-                let waited = self.waits.remove(&WaitStart::Policy(changed.proposal));
-                let delay_s = delay_of_policy(state, changed.proposal);
-                self.policies.extend(waited.map(|wait| (wait, delay_s)));
+                self.track_enacted(changed.proposal, recorded, state, now);
                 self.track_destinations(changed, recorded, state, now);
+            }
+            (_, Event::Governance(GovernanceEvent::UsersChanged(changed))) => {
+                self.track_enacted(changed.proposal, recorded, state, now);
+            }
+            (_, Event::Wallet(WalletEvent::RotationApproved(approved))) => {
+                self.track_enacted(approved.proposal, recorded, state, now);
             }
             // The quorum that enrolled this signer knew the policy, and the other signers counted
             // the earlier requests. But time-locked transfers must still wait by this signer's
             // clock.
             (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
+                self.track_enacted(changed.proposal, recorded, state, now);
                 if matches!(&changed.change, SignerChange::Enroll(signer) if signer.id == me) {
                     self.trust_dates_until(recorded.head.position.get());
                 }
@@ -191,11 +204,31 @@ impl Arrivals {
             (Stream::Proposal(id), Event::Proposal(_))
                 if matches!(state.proposals.get(&id), Some(Proposal::Closed(_))) =>
             {
-                // Its policy will never take effect, or is already in `policies`.
-                self.waits.remove(&WaitStart::Policy(id));
+                // Its change will never take effect, or is already in `enacted`.
+                self.waits.remove(&WaitStart::Change(id));
             }
             _ => {}
         }
+    }
+
+    /// Keeps the veto period of a change that has just taken effect, if it had one.
+    fn track_enacted(
+        &mut self,
+        proposal: ProposalId,
+        recorded: RecordedEvent<'_>,
+        state: &State,
+        now: Timestamp,
+    ) {
+        // Prune only periods that have certainly elapsed.
+        self.enacted.retain(|period| period.is_running(now_lower_bound(recorded, now)));
+        let Some(wait) = self.waits.remove(&WaitStart::Change(proposal)) else { return };
+        let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
+        let adds_witnesses = match votes.map(|votes| &votes.opened.subject) {
+            Some(Subject::Signers(SignerChange::Enroll(signer))) => !signer.is_offline(),
+            other => matches!(other, Some(Subject::Users(UserChange::ChangeWitnesses(_)))),
+        };
+        let delay_s = veto_period_s(state, proposal);
+        self.enacted.push(VetoPeriod { wait, delay_s, adds_witnesses });
     }
 
     fn record_transfer_event(
@@ -293,7 +326,7 @@ impl Arrivals {
     fn trust_dates_until(&mut self, position: u64) {
         self.trusted = self.trusted.max(position);
         self.waits.retain(|start, _| matches!(start, WaitStart::Transfer(_)));
-        self.policies.clear();
+        self.enacted.clear();
         self.listed.clear();
         self.late.clear();
     }
@@ -333,7 +366,11 @@ impl Arrivals {
     /// its time, so that an entry which this signer received much later may not be late after all.
     ///
     /// Returns `true` if this changes any waiting period.
-    pub fn prove(&mut self, mark: ArrivalMark) -> bool {
+    pub fn prove(&mut self, mark: ArrivalMark, now: Timestamp) -> bool {
+        // New witnesses could otherwise vouch for the backdated approval that added them.
+        if self.enacted.iter().any(|period| period.adds_witnesses && period.is_running(now)) {
+            return false;
+        }
         self.confirm_arrivals(|position| (position <= mark.position).then_some(mark.arrived_by))
     }
 
@@ -341,10 +378,10 @@ impl Arrivals {
     /// `true` if anything changed.
     fn confirm_arrivals(&mut self, known_by: impl Fn(u64) -> Option<Timestamp>) -> bool {
         let waits = self.waits.values_mut();
-        let policies = self.policies.iter_mut().map(|(wait, _)| wait);
+        let enacted = self.enacted.iter_mut().map(|period| &mut period.wait);
         let listed = self.listed.values_mut().map(|(wait, _)| wait);
         let mut has_changed = self.late.prove(&known_by, is_timely);
-        for wait in waits.chain(policies).chain(listed) {
+        for wait in waits.chain(enacted).chain(listed) {
             has_changed |= wait.confirm_arrival(known_by(wait.position));
         }
         self.listed.retain(|_, (wait, _)| wait.is_late());
@@ -371,13 +408,13 @@ impl Arrivals {
     /// Returns the number of records held in memory.
     pub fn held(&self) -> usize {
         let journal = self.starts.len().saturating_add(self.marks.len());
-        let waits = self.waits.len().saturating_add(self.policies.len());
+        let waits = self.waits.len().saturating_add(self.enacted.len());
         [waits, self.listed.len(), self.late.len(), self.unwritten.len()]
             .into_iter()
             .fold(journal, usize::saturating_add)
     }
 
-    /// Checks that a transfer's time lock, and the delay of the policy in force, have elapsed by
+    /// Checks that a transfer's time lock, and the veto periods of enacted changes, have elapsed by
     /// this signer's clock.
     pub(crate) fn require_delays_elapsed(
         &self,
@@ -389,9 +426,13 @@ impl Arrivals {
         if let Some(wait) = approved {
             check_delay_elapsed(reasons::signer_saw_approval_late, wait, delay_s, now)?;
         }
-        let mut policies = self.policies.iter();
-        policies.try_for_each(|(wait, delay_s)| {
-            check_delay_elapsed(reasons::signer_saw_policy_late, wait, *delay_s, now)
+        self.require_veto_periods_elapsed(now)
+    }
+
+    /// Checks that the veto periods of enacted changes have elapsed by this signer's clock.
+    pub(crate) fn require_veto_periods_elapsed(&self, now: Timestamp) -> Result<(), Refusal> {
+        self.enacted.iter().try_for_each(|VetoPeriod { wait, delay_s, .. }| {
+            check_delay_elapsed(reasons::signer_saw_change_late, wait, *delay_s, now)
         })
     }
 
@@ -426,13 +467,11 @@ fn check_delay_elapsed(
     Err(Refusal::new(ErrorCode::TimeLock, reason(ends_at)))
 }
 
-/// Returns the delay in seconds of a proposed policy change, or 0 for other proposals.
-fn delay_of_policy(state: &State, proposal: ProposalId) -> u64 {
+/// Returns a proposal's veto period in seconds, or 0 if it has none.
+fn veto_period_s(state: &State, proposal: ProposalId) -> u64 {
     let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
     let opened = votes.map(|votes| &votes.opened);
-    opened
-        .filter(|opened| matches!(opened.subject, Subject::PolicyChange(_)))
-        .map_or(0, |opened| opened.delay_s)
+    opened.filter(|opened| opened.has_veto_period()).map_or(0, |opened| opened.delay_s)
 }
 
 #[cfg(test)]

@@ -6,7 +6,14 @@
 //! all entries up to a position had arrived by a given time.
 
 use super::*;
-use strongroom_domain::{Digest, Head, Position, transfer::Approved};
+use strongroom_domain::{
+    Command, Digest, Head, Position, governance::GovernanceQuorums, transfer::Approved,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::{quorums, simulated_signer},
+    names::{ANN, BEN, INITIATOR, signer},
+};
 use uuid::Uuid;
 
 const PAYMENT: TransferId = TransferId(Uuid::from_u128(1));
@@ -105,13 +112,13 @@ fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     let mut arrivals = Arrivals::default();
     start_wait(&mut arrivals, PAYMENT_WAIT, 90_000);
     let mark = |position, seconds| ArrivalMark { position, arrived_by: at(seconds) };
-    assert!(!arrivals.prove(mark(6, 10)), "the mark covers only earlier entries");
-    assert!(!arrivals.prove(mark(7, 90_001)), "the signer had read the entry earlier");
-    assert!(arrivals.prove(mark(7, 5_000)));
-    assert!(!arrivals.prove(mark(7, 5_000)), "a repeated mark changes nothing");
+    assert!(!arrivals.prove(mark(6, 10), at(90_000)), "the mark covers only earlier entries");
+    assert!(!arrivals.prove(mark(7, 90_001), at(90_000)), "the signer had read the entry earlier");
+    assert!(arrivals.prove(mark(7, 5_000), at(90_000)));
+    assert!(!arrivals.prove(mark(7, 5_000), at(90_000)), "a repeated mark changes nothing");
     assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_599)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_600)), Ok(()));
-    assert!(arrivals.prove(mark(90, 20)));
+    assert!(arrivals.prove(mark(90, 20), at(90_000)));
     assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_599)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_600)), Ok(()));
 }
@@ -119,8 +126,8 @@ fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
 #[test]
 fn a_policy_that_arrives_late_takes_effect_after_its_own_delay() {
     let mut arrivals = Arrivals::default();
-    let wait = arrivals.record_waiting_time(WaitStart::Policy(POLICY), approval(), at(5_000));
-    arrivals.policies.push((wait, 60));
+    let wait = arrivals.record_waiting_time(WaitStart::Change(POLICY), approval(), at(5_000));
+    arrivals.enacted.push(VetoPeriod { wait, delay_s: 60, adds_witnesses: false });
     assert!(arrivals.require_delays_elapsed(PAYMENT, 0, at(5_059)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, at(5_060)), Ok(()));
 }
@@ -138,7 +145,7 @@ fn a_late_destination_cools_off_from_its_arrival() {
     assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));
     assert_eq!(cooled(&arrivals, &other, 5_000), Ok(()));
-    assert!(arrivals.prove(ArrivalMark { position: 7, arrived_by: at(30) }));
+    assert!(arrivals.prove(ArrivalMark { position: 7, arrived_by: at(30) }, at(90_000)));
     assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "the entry is no longer late");
 }
 
@@ -148,14 +155,15 @@ fn a_late_destination_cools_off_from_its_arrival() {
 fn a_new_signer_waits_for_transfers_but_not_for_the_policy() {
     let mut arrivals = Arrivals::default();
     start_wait(&mut arrivals, PAYMENT_WAIT, 5_000);
-    start_wait(&mut arrivals, WaitStart::Policy(POLICY), 5_000);
+    start_wait(&mut arrivals, WaitStart::Change(POLICY), 5_000);
     let (network, address) = add_destination(&mut arrivals, 5_000);
-    arrivals.policies.push((arrivals.waits[&PAYMENT_WAIT], 4_000));
+    let wait = arrivals.waits[&PAYMENT_WAIT];
+    arrivals.enacted.push(VetoPeriod { wait, delay_s: 4_000, adds_witnesses: false });
     arrivals.trust_dates_until(8);
     assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_599)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_600)), Ok(()));
     assert_eq!(arrivals.require_cooling_off_elapsed(network, &address, 3_600, at(5_000)), Ok(()));
-    assert!(!arrivals.waits.contains_key(&WaitStart::Policy(POLICY)));
+    assert!(!arrivals.waits.contains_key(&WaitStart::Change(POLICY)));
 }
 
 /// The journal's arrivals and marks are needed only while the log is replayed at startup.
@@ -183,7 +191,7 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
 fn the_journals_encoding_does_not_change() {
     let id = "00000000-0000-0000-0000-000000000002";
     for (start, name) in
-        [(WaitStart::Policy(POLICY), "policy"), (WaitStart::Listed(POLICY), "listed")]
+        [(WaitStart::Change(POLICY), "change"), (WaitStart::Listed(POLICY), "listed")]
     {
         let arrival = Arrival { start, starts_at: at(0) };
         let text = serde_json::to_string(&arrival).unwrap();
@@ -196,4 +204,34 @@ fn the_journals_encoding_does_not_change() {
     let golden = r#"{"position":7,"arrived_by":"2026-11-18T11:06:40.000000Z"}"#;
     assert_eq!(serde_json::to_string(&mark).unwrap(), golden);
     assert_eq!(serde_json::from_str::<ArrivalMark>(golden).unwrap(), mark);
+}
+
+#[test]
+fn a_backdated_change_waits_and_new_witnesses_cannot_vouch_for_it() {
+    let set_period = |policy_delay_s| {
+        let quorums = GovernanceQuorums { policy_delay_s, ..quorums(2, "board") };
+        Subject::from(UserChange::ChangeQuorums(quorums))
+    };
+    let new_witness = SignerChange::Enroll(simulated_signer(9)).into();
+    for (change, is_provable) in [(set_period(0), true), (new_witness, false)] {
+        let mut ledger = TestLedger::on(Network::ETHEREUM);
+        let (dated, expires_at) = (ledger.now, ledger.in_an_hour());
+        for (proposal, subject) in [(ProposalId(PAYMENT.0), set_period(3_600)), (POLICY, change)] {
+            ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+            ledger.approve(proposal, &[ANN, BEN]);
+        }
+        ledger.wait(3_600);
+        ledger.run(Command::EnactProposal { proposal: POLICY });
+
+        let (mut arrivals, mut state, now) = (Arrivals::default(), State::default(), ledger.now);
+        for entry in &ledger.history {
+            state
+                .evolve_each(entry, |state, event| arrivals.track(event, state, signer(1), now))
+                .unwrap();
+        }
+        assert!(arrivals.require_delays_elapsed(PAYMENT, 0, now.plus_seconds(3_599)).is_err());
+        assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, now.plus_seconds(3_600)), Ok(()));
+        arrivals.prove(ArrivalMark { position: state.head.position.get(), arrived_by: dated }, now);
+        assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, now).is_ok(), is_provable);
+    }
 }

@@ -138,6 +138,10 @@ impl Signer {
         strongroom_domain::check_trusted(state, change.participants.values())?;
         let position = follower.required_positions().for_change(key, round);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
+        // Refreshing shares or dropping a breached signer extends no trust, and can't wait.
+        if change.request.joining.is_some() {
+            follower.arrivals().require_veto_periods_elapsed(self.now())?;
+        }
         match change.index_of(self.id) {
             Some(participant) => {
                 Ok(OwnChange { log, active: active.clone(), change: change.clone(), participant })

@@ -98,6 +98,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
             ErrorCode::SignerNotWitnessed,
             ErrorCode::SignerCheckpointStale,
             ErrorCode::SignerClock,
+            ErrorCode::TimeLock,
             ErrorCode::Frozen,
         ];
         if passes.contains(code) {

@@ -130,7 +130,7 @@ pub use decision::{
 };
 pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
-    counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
+    check_still_approved, counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
 };
 pub use decision::{
     SubsidyHeadroom, can_subsidize, check_funded, default_participants, has_one_address, majority,

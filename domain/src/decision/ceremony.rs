@@ -111,10 +111,12 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decisio
     check_trusted(state, [&confirmed.signer])?;
     let events = state.decide_key(id, key::Command::Confirm(confirmed))?;
     if let Key::Ceremony(ceremony) = state.key(id)
-        && !state.planned_wallets.contains_key(&id)
         && events.any(|event| matches!(event, Event::Key(KeyEvent::Activated(_))))
     {
-        return Ok(events.and(proposal::fulfilled(ceremony.proposal)));
+        proposal::check_still_approved(state, ceremony.proposal)?;
+        if !state.planned_wallets.contains_key(&id) {
+            return Ok(events.and(proposal::fulfilled(ceremony.proposal)));
+        }
     }
     Ok(events)
 }

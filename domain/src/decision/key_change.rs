@@ -171,6 +171,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
     if let Some(change) = &active.change
         && events.any(|event| matches!(event, Event::Key(KeyEvent::EpochAdvanced(_))))
     {
+        proposal::check_still_approved(state, change.proposal)?;
         return Ok(events.and(proposal::fulfilled(change.proposal)));
     }
     Ok(events)

@@ -70,7 +70,9 @@ pub use observers::{
 };
 pub use overdrafts::check_funded;
 pub use own_node::node_headroom;
-pub use proposal::{can_vote, counted_voters, is_void as is_proposal_void, proposal_context};
+pub use proposal::{
+    can_vote, check_still_approved, counted_voters, is_void as is_proposal_void, proposal_context,
+};
 pub use request::evaluate_policy;
 pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
 pub use rotation::check_rotation_complete;

@@ -297,11 +297,21 @@ fn required(state: &State, votes: &Votes) -> Option<Quorums> {
 /// Whether a proposal can no longer reach or keep its quorum, because users or their keys have
 /// changed since it was opened, or would now need a longer veto period.
 ///
-/// An approved transfer or policy change needs its approvals to stay valid, and its initiator to
-/// stay active, until it is carried out. Other approved proposals have taken effect or begun to,
-/// like a key ceremony, and are never void.
+/// An approved proposal needs its approvals to stay valid, and its initiator to stay active, until
+/// it is carried out. The exception is a cancellation, whose transaction may be in flight.
 pub fn is_void(state: &State, proposal: &Proposal) -> bool {
     void_reason(state, proposal).is_some()
+}
+
+/// Checks that the approval of a key ceremony or key change still stands. A compromised server
+/// wouldn't close a [void](is_void) proposal, so signers call this before each round.
+///
+/// # Errors
+///
+/// [`ErrorCode::SignerQuorum`], with the reason why the proposal is void.
+pub fn check_still_approved(state: &State, id: ProposalId) -> Result<(), Refusal> {
+    let reason = void_reason(state, state.proposal(id));
+    reason.map_or(Ok(()), |reason| ErrorCode::SignerQuorum.refuse(reason))
 }
 
 /// Returns why a proposal [is void](is_void).
@@ -314,7 +324,7 @@ pub(super) fn void_reason(state: &State, proposal: &Proposal) -> Option<Reason> 
     if matches!(proposal, Proposal::Open(_)) {
         return (!votes.can_be_approved(&approvers)).then(reasons::approvers_no_longer_eligible);
     }
-    if !votes.opened.has_veto_period() && !matches!(votes.opened.subject, Subject::Transfer(_)) {
+    if matches!(votes.opened.subject, Subject::CancelOnChain(_)) {
         return None;
     }
     if !votes.is_approved(&approvers) {

@@ -11,6 +11,7 @@ use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, KeyId, ProposalId, Refusal, SignerId, approval_message,
+    check_still_approved,
     governance::{Enrollment, SignerChange},
     key::{CeremonyPlan, EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, Waiver},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
@@ -500,4 +501,30 @@ fn approvers_see_sealing_waivers_and_the_server_cannot_strip_them() {
         let text = ledger.approval_message(proposal_id(n), ANN, approval_message::Vote::Approve);
         assert!(text.contains("sealing waiver exportable_under_wrap"), "{text}");
     }
+}
+
+#[test]
+fn a_reshare_that_needs_a_suspended_user_stops() {
+    for (suspended, stops) in [(CAT, false), (BEN, true), (INITIATOR, true)] {
+        let mut ledger = TestLedger::with_officers();
+        let proposal = proposal_id(1);
+        ledger.run(request_change(&ledger, 1, replace(3, 4, [1, 2])));
+        ledger.approve(proposal, &[ANN, BEN]);
+        ledger.run(suspend(OLA, suspended));
+        assert_eq!(check_still_approved(&ledger.state, proposal).is_err(), stops);
+        assert_eq!(ledger.execute(Command::ExpireProposal { proposal }).is_ok(), stops);
+        assert_eq!(ledger.state.keys[&FROST_KEY].active().unwrap().change.is_none(), stops);
+    }
+}
+
+#[test]
+fn a_ceremony_that_needs_a_suspended_approver_yields_no_key() {
+    let mut ledger = TestLedger::new(governance_with_officers());
+    ledger.run(ledger.multisig_request(token_plan(), 0, proposal_id(1)));
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger.run(suspend(OLA, BEN));
+    let confirmation = confirmation_of(TOKEN_KEY, signer(4), Bytes(vec![2; 33]));
+    ledger.refused(confirmation, ErrorCode::SignerQuorum);
+    ledger.run(Command::ExpireProposal { proposal: proposal_id(1) });
+    assert_eq!(ledger.state.keys[&TOKEN_KEY], Key::Failed);
 }

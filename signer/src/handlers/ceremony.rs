@@ -37,6 +37,7 @@ impl Signer {
             );
         };
         strongroom_domain::check_trusted(state, &ceremony.plan.participants)?;
+        strongroom_domain::check_still_approved(state, ceremony.proposal)?;
         let position = position(follower.required_positions(), key);
         // The key's overlap is how many witnesses any two accepted checkpoints must share, and thus
         // how many must be malicious to fork the log. It determines the cosignatures required.

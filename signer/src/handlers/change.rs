@@ -136,6 +136,7 @@ impl Signer {
         let change = active.change_in_progress(epoch).map_err(key_refusal)?;
         let log = state.governance.in_force()?.log;
         strongroom_domain::check_trusted(state, change.participants.values())?;
+        strongroom_domain::check_still_approved(state, change.proposal)?;
         let position = follower.required_positions().for_change(key, round);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         // Refreshing shares or dropping a breached signer extends no trust, and can't wait.

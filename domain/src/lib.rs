@@ -122,11 +122,11 @@ pub use decision::unsolicited::{address_owner, check_not_change};
 pub use decision::{ChainEvidence, UnattestedFact, bookable_fee, evidence_for};
 pub use decision::{
     InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
-    check_batchable, check_builds, check_deposit_observed, check_frozen, check_label,
-    check_request_frozen, check_trusted, checks_of, credited_account, decide, evaluate_policy,
-    fact_content, form_batch, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
-    is_proposal_void, max_balance_of, missing_observers, newest_result, next_path, node_headroom,
-    permanent_refusal, planned_change, proposal_context, restoring_change, screening_status,
+    check_batchable, check_builds, check_deposit_observed, check_label, check_request_frozen,
+    check_trusted, checks_of, credited_account, decide, evaluate_policy, fact_content, form_batch,
+    has_open_rebalance, is_being_refilled, is_from_unrecorded_payment, is_proposal_void,
+    max_balance_of, missing_observers, newest_result, next_path, node_headroom, permanent_refusal,
+    planned_change, proposal_context, restoring_change, screening_status,
 };
 pub use decision::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,

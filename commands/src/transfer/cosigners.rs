@@ -38,7 +38,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Bytes, Command, ErrorCode, Network, Reason, Refusal, SignerId, Spends, State, TransferId,
-    check_frozen, check_funded,
+    check_funded, check_request_frozen,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     policy::Label,
@@ -135,7 +135,7 @@ impl StoredAttempt {
     /// Loads the attempt to be exported. Refused while the transfer is frozen or unfunded.
     pub fn load_for_export(state: &State, transfer: TransferId) -> Result<Self, PsbtError> {
         if let Some(Transfer::Signing(attempts)) = state.transfers.get(&transfer) {
-            check_frozen(state, &attempts.request.intent)?;
+            check_request_frozen(state, &attempts.request, attempts.returns)?;
             check_funded(state, &attempts.request, attempts.returns)?;
         }
         Self::load(state, transfer)

@@ -10,7 +10,7 @@ use crate::{
     freeze::{self, FreezeScope, HaltKeys, HaltRecorded, SignedHalt},
     governance::Role,
     reasons,
-    transfer::{ReturnPurpose, TransferRequest},
+    transfer::{Attempts, ReturnPurpose, TransferRequest},
 };
 use uuid::Uuid;
 
@@ -42,7 +42,7 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
 }
 
 /// Refuses a transfer that a freeze covers, including one whose fee a frozen client would pay.
-pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
+pub(crate) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     // Freezing a token's contract must not prevent revoking the allowances for that token.
     if intent.amount.is_zero()
         && intent.call.as_ref().is_some_and(|call| call.function.is_revocation())
@@ -73,6 +73,13 @@ pub fn check_request(
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
+    // Lifting the freeze first would release the other transfers of that client or destination.
+    let attempts = state.transfer(request.intent.transfer).attempts();
+    if returns == Some(ReturnPurpose::Cancellation)
+        && attempts.is_some_and(Attempts::is_cancellation_approved)
+    {
+        return state.freezes.check_wallet(request.intent.wallet);
+    }
     // A call to a frozen contract can be canceled, because the revocation of its allowance is
     // queued behind it.
     if request.is_call() && returns == Some(ReturnPurpose::Cancellation) {

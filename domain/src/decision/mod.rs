@@ -58,7 +58,8 @@ pub use bulk_approval::{
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use evidence::{ChainEvidence, UnattestedFact, bookable_fee, evidence_for};
 pub(crate) use execution::{check_attempt, check_released};
-pub use freeze::{check as check_frozen, check_request as check_request_frozen};
+pub(crate) use freeze::check as check_frozen;
+pub use freeze::check_request as check_request_frozen;
 pub use internal_transfers::InternalTransferLimits;
 pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use key_change::{planned_change, restoring_change};

@@ -243,7 +243,12 @@ impl Freezes {
     /// destination.
     pub(crate) fn check_payer(&self, wallet: WalletId, client: ClientId) -> Result<(), Refusal> {
         self.check_client(client)?;
-        self.check_scopes(&[FreezeScope::Wallet(wallet)])
+        self.check_wallet(wallet)
+    }
+
+    /// Refuses any transaction of this wallet if it is frozen, or everything is.
+    pub(crate) fn check_wallet(&self, wallet: WalletId) -> Result<(), Refusal> {
+        self.check_scopes(&[FreezeScope::Everything, FreezeScope::Wallet(wallet)])
     }
 
     /// Refuses a book transfer out of this client's accounts if a freeze covers it.

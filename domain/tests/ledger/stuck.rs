@@ -9,12 +9,13 @@
 //! that pays no recipient: a cancellation or a CPFP child. Helpers identify a transfer by its
 //! number `n`. Funded accounts start with 1 800 000 base units.
 
-use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
+use crate::{commands::*, genesis::*, institution::suspend, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, Network, Priority, ProposalId,
-    RecordedEntry, Refusal, Spends, WalletId,
+    AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, FreezeId, Network, Priority,
+    ProposalId, RecordedEntry, Refusal, Spends, WalletId,
     account::LedgerAccount,
+    freeze::{self, FreezeScope},
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
@@ -788,4 +789,39 @@ fn a_speed_up_survives_reauthorizing_the_same_transaction() {
     attempt.attempt = 2;
     ledger.run(again);
     assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_bump_requested());
+}
+
+#[test]
+fn a_quorum_cancels_a_payment_whose_client_or_destination_stays_frozen() {
+    let (network, address) = (LTC.network(), address("rltc1qexchange"));
+    for (scope, can_cancel) in [
+        (FreezeScope::Destination { network, address }, true),
+        (FreezeScope::Client(CLIENT), true),
+        (FreezeScope::Wallet(LTC_WALLET), false),
+        (FreezeScope::Everything, false),
+    ] {
+        let mut ledger = TestLedger::with_officers();
+        pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+        let (freeze, reason) = (FreezeId(Uuid::from_u128(1)), "fraud".to_owned());
+        ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
+        let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 700);
+        ledger.refused(cancel.clone(), ErrorCode::Frozen);
+        propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
+        assert_eq!(ledger.execute(cancel).is_ok(), can_cancel);
+        assert_eq!(ledger.authorized(1, 2).is_ok(), can_cancel);
+    }
+}
+
+/// The vote may have come from a stolen key, and a fee bump would complete the theft.
+#[test]
+fn a_payment_that_needs_a_suspended_approver_is_canceled_but_not_bumped() {
+    let mut ledger = TestLedger::with_officers();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    ledger.run(suspend(OLA, BEN));
+    ledger.run(pay(&ledger, 1, 2, 600));
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
+    ledger.run(propose(&ledger, 1, cancel_on_chain(1)));
+    ledger.approve(proposal_id(1), &[ANN, CAT]);
+    ledger.run(authorize_return(&ledger, 1, 3, ReturnPurpose::Cancellation, 700));
+    ledger.authorized(1, 3).unwrap();
 }

@@ -40,6 +40,9 @@ pub(crate) enum SuspensionCommand {
         /// The names or IDs of the suspended users or service accounts.
         #[arg(value_name = "USER", required = true)]
         users: Vec<IdOrLabel>,
+        /// Let their sessions and API tokens work again, because nothing was stolen.
+        #[arg(long)]
+        keep_credentials: bool,
     },
     /// Propose to demote a security officer who abuses suspensions.
     ///
@@ -79,14 +82,15 @@ impl SuspensionCommand {
                     },
                 )
             }
-            Self::Reinstate { users } => {
+            Self::Reinstate { users, keep_credentials } => {
                 let ids = users.iter().map(|user| {
                     let id = suspension_field(session, "user", user, "suspension")?;
                     id.with_context(|| format!("{user} is not suspended"))
                 });
                 let ids: Vec<_> = ids.collect::<Result<_>>()?;
                 let action = format!("lift {}", counted(ids.len(), "suspension"));
-                session.propose(&json!({ "reinstate": { "suspensions": ids } }), &action, stdout)
+                let reinstate = json!({ "suspensions": ids, "keep_credentials": keep_credentials });
+                session.propose(&json!({ "reinstate": reinstate }), &action, stdout)
             }
             Self::Demote(UserArgument { user }) => {
                 let change = suspension_field(session, "officer", user, "officer_demotion")?;

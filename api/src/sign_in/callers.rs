@@ -87,9 +87,9 @@ impl SignIn {
         let roles = self.governance.roles(grant.user).or_else(as_service_account);
         let roles = roles.ok_or_else(|| rejected(Kind::LapsedCredential))?;
         let roles = token_roles(&grant.roles, &roles);
-        // A token that predates a suspension may be stolen, so it never regains its rights. During
-        // the suspension it still works for recovery proposals, because a suspended user can't
-        // create another one.
+        // A token that predates a suspension may be stolen, so it is revoked unless the quorum
+        // keeps it. During the suspension it still works for recovery proposals, because a
+        // suspended user can't create another one.
         let standing = self.governance.standing(grant.user, issued_at);
         if standing.is_revoked {
             tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");

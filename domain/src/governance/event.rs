@@ -63,6 +63,8 @@ events! {
         pub user: UserId,
         /// The proposal that the quorum approved.
         pub proposal: ProposalId,
+        /// Whether their earlier sessions and API tokens work again.
+        pub keep_credentials: bool,
     }
 
     /// A quorum enrolled or retired a signer.

@@ -318,7 +318,7 @@ impl Aggregate for Governance {
                 governance.suspensions.impose(suspended, time);
             }
             (Some(governance), GovernanceEvent::UserReinstated(reinstated)) => {
-                governance.suspensions.reinstate(reinstated.user, time);
+                governance.suspensions.reinstate(reinstated, time);
             }
             (Some(governance), GovernanceEvent::SignersChanged(changed)) => {
                 governance.change_signers(&changed.change).map_err(|_| corrupt())?;

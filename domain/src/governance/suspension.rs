@@ -6,7 +6,7 @@
 //! *recovery proposals*, which reinstate users or take the role from the officer who suspended
 //! them. Approvers who formed a quorum before a suspension can therefore always undo it.
 
-use super::{ActiveGovernance, Role, UserChange, UserSuspended};
+use super::{ActiveGovernance, Role, UserChange, UserReinstated, UserSuspended};
 use crate::{
     ErrorCode, Refusal, SuspensionId, Timestamp, UserId, freeze::check_reason, proposal::Subject,
     reasons,
@@ -77,9 +77,12 @@ impl Suspensions {
         self.active.insert(*user, suspension);
     }
 
-    pub(super) fn reinstate(&mut self, user: UserId, at: Timestamp) {
-        self.lift(user);
-        self.revoked_until.insert(user, at);
+    pub(super) fn reinstate(&mut self, reinstated: &UserReinstated, at: Timestamp) {
+        self.active.remove(&reinstated.user);
+        self.lifted.insert(reinstated.suspension);
+        if !reinstated.keep_credentials {
+            self.revoked_until.insert(reinstated.user, at);
+        }
     }
 
     pub(super) fn lift(&mut self, user: UserId) {

@@ -166,7 +166,7 @@ pub fn stopped_and_released() -> TestLedger {
     let halt = recorded.halt.id(LOG);
     run(&mut ledger, Command::RecordHalt(recorded));
     for (n, subject) in [
-        (0xa3, Reinstate { suspensions: [suspension_of(DAN)].into() }.into()),
+        (0xa3, Reinstate::new([suspension_of(DAN)].into()).into()),
         (0xa4, Unfreeze { freezes: [halt].into() }.into()),
         (0xa5, LiftUnrecordedHalts { halts: vec![unrecorded] }.into()),
     ] {

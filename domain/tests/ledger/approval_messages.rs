@@ -268,11 +268,7 @@ fn the_messages_about_halts_and_suspensions_name_the_officer_and_the_reason() {
             Unfreeze { freezes: [id].into() }.into(),
         ),
         ("lift-unrecorded-halts", None, LiftUnrecordedHalts { halts: vec![signed] }.into()),
-        (
-            "reinstate",
-            Some(suspend(OLA, DAN)),
-            Reinstate { suspensions: [suspension_of(DAN)].into() }.into(),
-        ),
+        ("reinstate", Some(suspend(OLA, DAN)), Reinstate::new([suspension_of(DAN)].into()).into()),
     ];
     for (name, before, subject) in cases {
         let mut ledger = start.clone();

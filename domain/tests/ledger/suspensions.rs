@@ -29,7 +29,7 @@ fn propose(ledger: &TestLedger, n: u8, initiator: UserId, subject: impl Into<Sub
 }
 
 fn reinstate(users: &[UserId]) -> Reinstate {
-    Reinstate { suspensions: users.iter().copied().map(suspension_of).collect() }
+    Reinstate::new(users.iter().copied().map(suspension_of).collect())
 }
 
 fn is_fulfilled(ledger: &TestLedger, n: u8) -> bool {
@@ -313,4 +313,21 @@ fn an_officer_cannot_rush_the_vote_on_their_removal() {
     let mut policy = in_force(&ledger).policy.clone();
     (policy.version, policy.proposal_lifetime_s) = (policy.version + 1, 60);
     ledger.refused(Command::TightenPolicy { policy, user: DAN }, ErrorCode::PolicyTightens);
+}
+
+/// The server can fabricate a suspension, and mirrors reject tokens up to `revoked_until`.
+#[test]
+fn only_a_quorum_revokes_a_suspended_users_credentials() {
+    for keep_credentials in [true, false] {
+        let mut ledger = TestLedger::new(governance_with_officers());
+        ledger.run(suspend(OLA, AUDITOR));
+        let subject = Reinstate { keep_credentials, ..reinstate(&[AUDITOR]) };
+        ledger.run(propose(&ledger, 1, ADA, subject));
+        let text = ledger.approval_message(proposal(1), ANN, Vote::Approve);
+        assert_eq!(text.contains("WORK AGAIN"), keep_credentials);
+        ledger.approve(proposal(1), &[ANN, BEN]);
+        let suspensions = &in_force(&ledger).suspensions;
+        suspensions.check(AUDITOR).unwrap();
+        assert_eq!(suspensions.revoked_until(AUDITOR).is_none(), keep_credentials);
+    }
 }

@@ -108,7 +108,7 @@ fn recovery_votes_and_votes_after_a_reinstatement_are_no_exceptions() {
     ledger.run(suspend(SECURITY_OFFICER, ANN));
     // Ann votes on each of these.
     ledger.pass_proposal(Subject::Users(UserChange::Remove { user: SECURITY_OFFICER }));
-    ledger.pass_proposal(Reinstate { suspensions: [suspension_of(ANN)].into() }.into());
+    ledger.pass_proposal(Reinstate::new([suspension_of(ANN)].into()).into());
     let proposal = propose_builds(&mut ledger);
     ledger.approve(proposal, &[ANN]);
     assert_eq!(exceptions(&ledger, "revoked-users-do-not-vote"), NONE);

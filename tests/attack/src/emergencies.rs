@@ -182,7 +182,7 @@ impl Heist {
         let board: Vec<_> = self.cast.users[..3].iter().map(|owner| owner.id).collect();
         let suspensions = board.into_iter().map(|user| self.suspend(user, "a coup".to_owned()));
         let suspensions = suspensions.collect::<Option<_>>()?;
-        let proposal = self.propose(Reinstate { suspensions }.into());
+        let proposal = self.propose(Reinstate::new(suspensions).into());
         if matches!(self.log().state.proposals.get(&proposal)?, Proposal::Open(_)) {
             self.theft.get_or_insert(("locked-out", "the board can't vote".to_owned()));
         }
@@ -207,7 +207,7 @@ impl Heist {
     pub(crate) fn reinstate(&mut self) -> Option<()> {
         let log = self.log();
         let in_force = log.state.governance.in_force().ok()?.suspensions.iter();
-        let reinstate = Reinstate { suspensions: in_force.map(|(_, found)| found.id).collect() };
+        let reinstate = Reinstate::new(in_force.map(|(_, found)| found.id).collect());
         (!reinstate.suspensions.is_empty()).then(|| _ = self.propose(reinstate.into()))
     }
 

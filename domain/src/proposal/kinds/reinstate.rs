@@ -15,6 +15,18 @@ use std::collections::BTreeSet;
 pub struct Reinstate {
     /// At least one suspension. The approval message shows each of them.
     pub suspensions: BTreeSet<SuspensionId>,
+    /// Whether the suspensions were unfounded, so that the users' sessions and API tokens work
+    /// again. A compromised server can fabricate a suspension, but must not be able to revoke
+    /// credentials that other hosts have issued.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_credentials: bool,
+}
+
+impl Reinstate {
+    /// Lifts these suspensions, and revokes the users' earlier sessions and API tokens.
+    pub const fn new(suspensions: BTreeSet<SuspensionId>) -> Self {
+        Self { suspensions, keep_credentials: false }
+    }
 }
 
 impl ProposalAction for Reinstate {
@@ -37,6 +49,7 @@ impl ProposalAction for Reinstate {
             suspension: suspension.id,
             user,
             proposal: approved.id,
+            keep_credentials: self.keep_credentials,
         });
         reinstated.map(|event| state.decide_governance(Command::Reinstate(event))).collect()
     }
@@ -51,7 +64,12 @@ impl ProposalAction for Reinstate {
             .line(
                 "Their roles, approval keys and passkeys work again. Replace any stolen one first.",
             )
-            .line("Their earlier sessions and API tokens stay invalid.")
+            .line(if self.keep_credentials {
+                "WARNING: their earlier sessions and API tokens WORK AGAIN. Reject if any was \
+                 stolen."
+            } else {
+                "Their earlier sessions and API tokens stay invalid."
+            })
             .and(self.suspensions.iter().map(|id| describe(state, *id)).collect())
     }
 }

@@ -222,9 +222,13 @@ fn signers_enforce_a_suspension() {
     });
     cluster.rejects("suspension-lifted-by-server", |fork| {
         let suspension = suspension_of(DAN);
-        let (proposal, command) =
-            propose(fork, Reinstate { suspensions: [suspension].into() }.into());
-        let reinstated = GovernanceEvent::from(UserReinstated { suspension, user: DAN, proposal });
+        let (proposal, command) = propose(fork, Reinstate::new([suspension].into()).into());
+        let reinstated = GovernanceEvent::from(UserReinstated {
+            suspension,
+            user: DAN,
+            proposal,
+            keep_credentials: false,
+        });
         fork.run_and_add(command, Stream::Governance, reinstated);
     });
 }

@@ -200,7 +200,8 @@ impl LabelResolver<'_> {
             LabelTarget::Account(id) => self.state.active_account(id).ok(),
             LabelTarget::Wallet(_) | LabelTarget::Signer(_) | LabelTarget::Client(_) => None,
         };
-        phrase!("{}{}{}", what.id(), account.and_then(house_mark), self.label(what))
+        let mark = account.and_then(|account| house_mark(self.state, account));
+        phrase!("{}{}{}", what.id(), mark, self.label(what))
     }
 
     /// Renders the label as a suffix for the ID, or returns `None` if there is no label.
@@ -209,16 +210,38 @@ impl LabelResolver<'_> {
     }
 }
 
+/// Whether a quorum has confirmed a house account, by making an account of the same client a gas
+/// station. The kind alone proves nothing, because any initiator can create a house client.
+pub(crate) fn is_confirmed_house(state: &State, account: &ActiveAccount) -> bool {
+    let stations = state.policy().into_iter().flat_map(|policy| policy.gas_station.values());
+    let mut named = stations.filter_map(|station| state.active_account(station.account).ok());
+    account.kind == AccountKind::House && named.any(|named| named.client == account.client)
+}
+
 /// Returns the suffix for a house account's ID, or `None` for a client account. It must follow the
 /// ID directly, where no label can stand.
-pub(crate) fn house_mark(account: &ActiveAccount) -> Option<&'static str> {
-    (account.kind == AccountKind::House).then_some(" (HOUSE ACCOUNT)")
+pub(crate) fn house_mark(state: &State, account: &ActiveAccount) -> Option<&'static str> {
+    match account.kind {
+        AccountKind::Client => None,
+        AccountKind::House if is_confirmed_house(state, account) => Some(" (HOUSE ACCOUNT)"),
+        AccountKind::House => Some(" (UNCONFIRMED: no quorum approved it as a house account)"),
+    }
 }
+
+const CLIENT_FUNDS_MARK: &str = " (A CLIENT'S FUNDS, not a house account)";
 
 /// Like [`house_mark`], for an account that pays the institution's costs, where a client account is
 /// the exception.
-pub(crate) fn cost_bearer_mark(account: &ActiveAccount) -> Option<&'static str> {
-    house_mark(account).or(Some(" (A CLIENT'S FUNDS, not a house account)"))
+pub(crate) fn cost_bearer_mark(state: &State, account: &ActiveAccount) -> Option<&'static str> {
+    house_mark(state, account).or(Some(CLIENT_FUNDS_MARK))
+}
+
+/// Like [`cost_bearer_mark`], in the policy that makes the account a gas station.
+const fn gas_station_mark(account: &ActiveAccount) -> &'static str {
+    match account.kind {
+        AccountKind::Client => CLIENT_FUNDS_MARK,
+        AccountKind::House => " (YOU CONFIRM that its client is the institution itself)",
+    }
 }
 
 /// Renders an amount with its unit. The current policy suffices, because it lists every token that

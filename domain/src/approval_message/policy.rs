@@ -5,7 +5,7 @@
 //! explain what the policy does, and the hash in the message identifies it exactly. The output is
 //! signed, so any change to the wording invalidates existing signatures.
 
-use super::{Message, MessageValue, Phrase, cost_bearer_mark, duration, phrase};
+use super::{Message, MessageValue, Phrase, duration, gas_station_mark, phrase};
 use crate::{
     AccountId, Digest, Network, NetworkClass, Token, Tokens,
     account::Account,
@@ -277,7 +277,7 @@ impl PolicyParts {
                 "account {}{}{} can pay any client's token fees and, without approval, up to {} \
                  per internal transfer or fee subsidy and {} per day",
                 account,
-                active_account.and_then(cost_bearer_mark),
+                active_account.map(gas_station_mark),
                 active_account
                     .map(|active_account| phrase!(" of client {}", active_account.client)),
                 amount(*max_fee),

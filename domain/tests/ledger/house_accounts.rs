@@ -37,6 +37,18 @@ fn with_house() -> TestLedger {
     ledger
 }
 
+/// Like [`with_house`], with a policy that names the house as a gas station.
+fn with_confirmed_house() -> TestLedger {
+    let mut ledger = with_house();
+    let proposal = ProposalId(Uuid::from_u128(0x76));
+    ledger.run(policy::propose(&ledger, proposal, |policy| {
+        policy.gas_station.insert(ETH.network(), gas_station(HOUSE_ETH));
+    }));
+    ledger.approve(proposal, &[ANN, BEN]);
+    ledger.run(Command::EnactProposal { proposal });
+    ledger
+}
+
 /// Like [`with_house`], after the client has paid 300 of LTC and all its ETH to the house.
 fn with_own_funds() -> TestLedger {
     let mut ledger = with_house();
@@ -126,7 +138,7 @@ fn an_epoch_reports_own_funds_apart_from_liabilities() {
 
 #[test]
 fn a_book_transfer_marks_its_house_accounts_whatever_their_labels_are() {
-    let mut ledger = with_house();
+    let mut ledger = with_confirmed_house();
     for (account, text) in [(LTC_ACCOUNT, "x (HOUSE ACCOUNT)"), (HOUSE_LTC, "client")] {
         let labeled = LabelTarget::Account(account);
         ledger.run(Command::ChangeLabel { labeled, label: label(text), user: INITIATOR });
@@ -141,7 +153,7 @@ fn a_book_transfer_marks_its_house_accounts_whatever_their_labels_are() {
 
 #[test]
 fn a_withdrawal_says_if_it_pays_the_institutions_own_funds() {
-    let mut ledger = with_house();
+    let mut ledger = with_confirmed_house();
     post_book_transfer(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 5_000));
     for (n, account, is_house) in [(1, HOUSE_LTC, true), (2, LTC_ACCOUNT, false)] {
         let intent = Intent { account, fee_account: account, ..intent(n, LTC_WALLET, 1_000) };
@@ -163,5 +175,22 @@ fn a_policy_change_marks_a_gas_station_that_is_a_house_account() {
     });
     ledger.run(change);
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
-    assert!(text.contains(&format!("account {HOUSE_ETH} (HOUSE ACCOUNT) of client")), "{text}");
+    assert!(text.contains(&format!("account {HOUSE_ETH} (YOU CONFIRM ")), "{text}");
+}
+
+#[test]
+fn an_initiators_own_house_client_does_not_pass_for_the_institution() {
+    let mut ledger = with_confirmed_house();
+    let account = NEW_ACCOUNT;
+    ledger.run(open_house_account(account, ClientId(account.0), LTC));
+    let fee = book_transfers::open(&mut ledger, &between("fee", LTC_ACCOUNT, account, 5_000));
+    let booked = ledger.approval_message(fee, ANN, Vote::Approve);
+    ledger.approve(fee, &[ANN, BEN]);
+    let intent = Intent { account, fee_account: account, ..intent(1, LTC_WALLET, 1_000) };
+    let (proposal, expires_at) = (transfer_proposal(1), ledger.in_an_hour());
+    ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
+    for text in [booked, ledger.approval_message(proposal, ANN, Vote::Approve)] {
+        assert!(text.contains(&format!("{account} (UNCONFIRMED")), "{text}");
+        assert!(!text.contains("HOUSE ACCOUNT") && !text.contains("institution's own"), "{text}");
+    }
 }

@@ -6,8 +6,13 @@
 use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Reason, Timestamp, TransferId,
-    account::ActiveAccount, approval_message::house_mark, decision::holds, policy::Label,
-    proposal::Proposal, transfer::BatchWithdrawal, transfer::Command,
+    account::ActiveAccount,
+    approval_message::{house_mark, is_confirmed_house},
+    decision::holds,
+    policy::Label,
+    proposal::Proposal,
+    transfer::BatchWithdrawal,
+    transfer::Command,
 };
 
 /// A proposal to carry out a transfer, with the results of its policy evaluation.
@@ -145,20 +150,21 @@ pub(super) fn describe_fee_account(
     state: &State,
     names: LabelResolver<'_>,
     account: AccountId,
-    mark: fn(&ActiveAccount) -> Option<&'static str>,
+    mark: fn(&State, &ActiveAccount) -> Option<&'static str>,
 ) -> Phrase {
     let active_account = state.active_account(account).ok();
     let client = active_account.map(|active_account| {
         phrase!(" of client {}", names.id(LabelTarget::Client(active_account.client)))
     });
-    phrase!("account {}{}{}", account, active_account.and_then(mark), client)
+    let mark = active_account.and_then(|active_account| mark(state, active_account));
+    phrase!("account {}{}{}", account, mark, client)
 }
 
-/// Says that a house account pays. This has a line of its own, because the console folds away the
-/// line with the account's ID.
+/// Says that a confirmed house account pays. This has a line of its own, because the console folds
+/// away the line with the account's ID.
 fn own_funds(state: &State, intent: &Intent) -> Option<&'static str> {
-    let mark = house_mark(state.active_account(intent.account).ok()?);
-    mark.map(|_| "the institution's own, from a house account")
+    is_confirmed_house(state, state.active_account(intent.account).ok()?)
+        .then_some("the institution's own, from a house account")
 }
 
 /// Names the client if it has a label. Its id alone would add nothing to the account's.

@@ -5,7 +5,7 @@
 
 use crate::reason::{IntoReasonParam, ReasonParam};
 use serde::{Deserialize, Serialize};
-use std::{fmt, str::FromStr, sync::Arc};
+use std::{fmt, ops::RangeInclusive, str::FromStr, sync::Arc};
 
 /// An address in its network's canonical form: lowercase for bech32 and CashAddr, mixed case for
 /// EIP-55.
@@ -36,6 +36,31 @@ impl Address {
     /// Returns whether this is the allowlist wildcard, [`Self::ANY`].
     pub fn is_any(&self) -> bool {
         self.as_str() == Self::ANY
+    }
+
+    /// Returns whether both addresses are equal, or differ only in a part that doesn't affect who
+    /// can spend from them. Blocklists must compare with this, and allowlists must not.
+    pub fn has_same_spender(&self, other: &Self) -> bool {
+        self == other || self.payment_part().is_some_and(|own| Some(own) == other.payment_part())
+    }
+
+    /// Returns a range that contains every address with [the same spender](Self::has_same_spender).
+    pub(crate) fn spender_range(&self) -> RangeInclusive<Self> {
+        match self.payment_part() {
+            Some((prefix, _)) => {
+                Self(format!("{prefix}1").into())..=Self(format!("{prefix}2").into())
+            }
+            None => self.clone()..=self.clone(),
+        }
+    }
+
+    /// Returns the prefix and payment credential of a CIP-19 address, whose stake part is arbitrary.
+    ///
+    /// The credential is bits 8 to 231 of the data. At five bits each, characters 2 to 45 hold 220
+    /// of its 224 bits and nothing else, so they identify it without decoding.
+    fn payment_part(&self) -> Option<(&str, &str)> {
+        let (prefix, data) = self.0.split_once('1')?;
+        matches!(prefix, "addr" | "addr_test").then_some((prefix, data.get(2..46)?))
     }
 }
 

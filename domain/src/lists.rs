@@ -111,10 +111,12 @@ impl SanctionsLists {
         &self.known
     }
 
-    /// Returns a list that contains `address`, among those that `rules` require. Other lists are
-    /// ignored, because they are no longer updated.
+    /// Returns a list that contains `address` or another with the same spender, among those that
+    /// `rules` require. Other lists are ignored, because they are no longer updated.
     pub fn naming(&self, address: &Address, rules: &ListRules) -> Option<&Label> {
-        self.named_by.get(address)?.iter().find(|list| rules.need.contains(*list))
+        let candidates = self.named_by.range(address.spender_range());
+        let listed = candidates.filter(|(listed, _)| listed.has_same_spender(address));
+        listed.flat_map(|(_, lists)| lists).find(|list| rules.need.contains(*list))
     }
 
     /// Returns the addresses on `list`.

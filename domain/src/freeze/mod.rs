@@ -236,7 +236,12 @@ impl Freezes {
     ///
     /// [`ErrorCode::Frozen`], naming one freeze that covers it.
     pub fn check(&self, intent: &Intent, client: ClientId) -> Result<(), Refusal> {
-        self.check_scopes(&covering_scopes(intent, client))
+        self.check_wallet(intent.wallet)?;
+        self.check_client(client)?;
+        let scope = |address| FreezeScope::Destination { network: intent.network(), address };
+        let (first, last) = intent.destination.spender_range().into_inner();
+        let candidates = self.by_scope.range(scope(first)..=scope(last)).map(|(scope, _)| scope);
+        self.check_scopes(candidates.filter(|scope| scope.covers(intent, client)))
     }
 
     /// Like [`Self::check`], but ignores destination freezes, for a transaction that pays no
@@ -256,9 +261,12 @@ impl Freezes {
         self.check_scopes(&[FreezeScope::Everything, FreezeScope::Client(client)])
     }
 
-    fn check_scopes(&self, scopes: &[FreezeScope]) -> Result<(), Refusal> {
+    fn check_scopes<'a>(
+        &self,
+        scopes: impl IntoIterator<Item = &'a FreezeScope>,
+    ) -> Result<(), Refusal> {
         let freeze =
-            scopes.iter().find_map(|scope| Some((scope, self.by_scope.get(scope)?.first()?)));
+            scopes.into_iter().find_map(|scope| Some((scope, self.by_scope.get(scope)?.first()?)));
         match freeze {
             None => Ok(()),
             Some((scope, id)) => ErrorCode::Frozen.refuse(scope.frozen_by(*id)),
@@ -269,23 +277,16 @@ impl Freezes {
 impl FreezeScope {
     /// Whether this scope covers a transfer on behalf of `client`.
     pub fn covers(&self, intent: &Intent, client: ClientId) -> bool {
-        covering_scopes(intent, client).contains(self)
+        match self {
+            Self::Everything => true,
+            Self::Wallet(wallet) => *wallet == intent.wallet,
+            Self::Client(frozen) => *frozen == client,
+            Self::Destination { network, address } => {
+                *network == intent.network() && address.has_same_spender(&intent.destination)
+            }
+        }
     }
-}
 
-/// Returns every scope that covers a transfer on behalf of `client`.
-fn covering_scopes(intent: &Intent, client: ClientId) -> [FreezeScope; 4] {
-    let network = intent.network();
-    let address = intent.destination.clone();
-    [
-        FreezeScope::Everything,
-        FreezeScope::Wallet(intent.wallet),
-        FreezeScope::Client(client),
-        FreezeScope::Destination { network, address },
-    ]
-}
-
-impl FreezeScope {
     /// Returns the reason for refusing a transfer that `freeze` blocks in this scope.
     fn frozen_by(&self, freeze: FreezeId) -> Reason {
         match self {

@@ -7,7 +7,7 @@
 //! "Listed" means sanctioned here, not allowlisted.
 
 use crate::{
-    commands::seen,
+    commands::{intent, seen},
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
@@ -19,9 +19,10 @@ use crate::{
     },
 };
 use strongroom_domain::{
-    Command, DepositId, Digest, ErrorCode, ScreeningStatus, Timestamp,
+    Command, DepositId, Digest, ErrorCode, FreezeId, Intent, ScreeningStatus, Timestamp,
     approval_message::{self, Vote},
     deposit::{Deposit, DepositSeen, HeldOutcome},
+    freeze::{self, FreezeScope},
     governance::ServiceAccountSignature,
     lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
@@ -394,4 +395,25 @@ fn a_deposit_with_unknown_source_addresses_needs_two_officers() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(credit(deposit)).unwrap();
     assert!(is_credited(&ledger, deposit));
+}
+
+/// The addresses are the test vectors of CIP-19.
+#[test]
+fn another_stake_part_evades_neither_a_list_nor_a_freeze() {
+    let base = "addr1qx2fxv2umyhttkxyxp8x0dlpdt3k6cwng5pxj3jhsydzer3n0d3vllmyqwsx5wktcd8cc3sq835lu7drv2xwl2wywfgse35a3x";
+    let script_stake = "addr1yx2fxv2umyhttkxyxp8x0dlpdt3k6cwng5pxj3jhsydzerkr0vd4msrxnuwnccdxlhdjar77j6lg0wypcc9uar5d2shs2z78ve";
+    let enterprise = "addr1vx2fxv2umyhttkxyxp8x0dlpdt3k6cwng5pxj3jhsydzers66hrl8";
+    let other_spender = "addr1z8phkx6acpnf78fuvxn0mkew3l0fd058hzquvz7w36x4gten0d3vllmyqwsx5wktcd8cc3sq835lu7drv2xwl2wywfgs9yc0hh";
+    let mut ledger = ledger_with_sanctions_list();
+    read_list(&mut ledger, &[base]);
+    let scope = FreezeScope::Destination { network: LTC.network(), address: address(base) };
+    let (freeze, reason) = (FreezeId(OLA.0), "theft".to_owned());
+    ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
+    let rules = active_policy(&ledger).compliance.unwrap().lists;
+    for text in [base, script_stake, enterprise, other_spender] {
+        let is_blocked = text != other_spender;
+        assert_eq!(ledger.state.lists.naming(&address(text), &rules).is_some(), is_blocked);
+        let payment = Intent { destination: address(text), ..intent(1, LTC_WALLET, 1_000) };
+        assert_eq!(ledger.state.freezes.check(&payment, CLIENT).is_err(), is_blocked);
+    }
 }

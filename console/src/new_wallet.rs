@@ -257,7 +257,8 @@ fn spare_keys(state: &State, wanted: Option<KeyId>, signers: &[Row]) -> Vec<Spar
             id,
             protocol: key.plan.protocol,
             words: format!("{scheme} key …{} at {}", short_id(&id.to_string()), names.join(", ")),
-            is_air_gapped: connected.max(key.cosigners.len()) < usize::from(key.plan.threshold),
+            is_air_gapped: connected.saturating_add(key.cosigners.len())
+                < usize::from(key.plan.threshold),
         }
     };
     spare.take(MAX_SPARE_KEYS).map(describe).collect()

@@ -190,10 +190,10 @@ fn the_explorer_works_in_a_browser(sandbox: &Sandbox) {
     browser.goto(&format!("http://localhost:{}/sandbox/graphql", sandbox.port));
     browser.await_shown("#token").write(&sandbox.token);
     for (query, expected) in [
-        ("{ wallets { data { label } } }", "Cold LTC"),
+        ("{ wallets { data { label } } }", "Warm LTC"),
         (
             r#"subscription { events(type: "wallet.updated") { data { ... on Wallet { tier } } } }"#,
-            "cold",
+            "warm",
         ),
     ] {
         browser.look("document.getElementById('query').value = ''");
@@ -260,21 +260,21 @@ fn a_new_wallet_is_returned_as_it_is_once_active(sandbox: &Sandbox) {
     assert_eq!(text(&created, "updated_at"), text(&current, "updated_at"));
 }
 
-/// The cold wallet has funds, and a withdrawal from it gets only the signers' two signatures.
-fn the_cold_wallet_waits_for_its_cosigners(sandbox: &Sandbox) {
+/// The warm wallet has funds, and a withdrawal from it gets only the signers' two signatures.
+fn the_warm_wallet_waits_for_its_cosigners(sandbox: &Sandbox) {
     let api = sandbox.api();
     let wallets = api.get("/wallets").ok();
     let mut wallets = wallets["data"].as_array().unwrap().iter();
-    let cold = wallets.find(|wallet| wallet["label"] == "Cold LTC").unwrap();
-    let shown = ["tier", "state", "network"].map(|field| text(cold, field));
-    assert_eq!(shown, ["cold", "active", "litecoin-regtest"]);
-    let id = text(cold, "id");
+    let warm = wallets.find(|wallet| wallet["label"] == "Warm LTC").unwrap();
+    let shown = ["tier", "state", "network"].map(|field| text(warm, field));
+    assert_eq!(shown, ["warm", "active", "litecoin-regtest"]);
+    let id = text(warm, "id");
     let balances = api.get(&format!("/wallets/{id}/balances")).ok();
     assert_eq!(balances["data"][0]["amount"], "6000000000");
 
     let deposits = api.get(&format!("/deposits?wallet_id={id}")).ok();
     let order = json!({
-        "external_id": "w-cold", "account_id": deposits["data"][0]["account_id"], "wallet_id": id,
+        "external_id": "w-warm", "account_id": deposits["data"][0]["account_id"], "wallet_id": id,
         "asset": "litecoin-regtest/ltc", "amount_decimal": "0.5",
         "destination": "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup",
     });
@@ -434,7 +434,7 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     assert_eq!(api.get(&format!("/transactions/{transfer}")).ok()["state"], "confirmed");
     the_five_calls_work_through_graphql(&sandbox);
     a_new_wallet_is_returned_as_it_is_once_active(&sandbox);
-    the_cold_wallet_waits_for_its_cosigners(&sandbox);
+    the_warm_wallet_waits_for_its_cosigners(&sandbox);
     a_webhook_reaches_this_host(&sandbox, &address);
     forged_logs_fail_for_the_right_reason(&sandbox, &address);
     false_outcomes_lack_attestations(&sandbox);

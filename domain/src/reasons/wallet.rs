@@ -68,8 +68,8 @@ crate::define_reasons! {
          {participants} participants) can reach the threshold of {threshold} on their own",
         next "Replace them with signers until they can't";
     tier_too_many_connected_signers(count: usize, participants: usize, threshold: usize) =
-        "the wallet can't be cold: connected signers ({count} of {participants} participants) can \
-         reach the threshold of {threshold} on their own",
+        "the wallet can't be cold: connected signers and external cosigners ({count} of \
+         {participants} participants) can reach the threshold of {threshold} on their own",
         next "Replace them with air-gapped signers until they can't";
     tier_too_many_hot_signers(tier: &str, count: usize, participants: usize, threshold: usize) =
         "the wallet can't be {tier}: signers that also serve a hot wallet ({count} of \

@@ -25,7 +25,8 @@ named_enum! {
         /// Neither the signers that hold hot wallets' keys nor the blind cosigners reach the
         /// threshold on their own.
         Warm = "warm",
-        /// Neither the connected signers nor the blind cosigners reach the threshold on their own.
+        /// Every signature needs an air-gapped signer: connected signers and blind cosigners together
+        /// don't reach the threshold.
         Cold = "cold",
     }
 }
@@ -72,7 +73,7 @@ impl ParticipantCounts {
         // payment.
         if blind >= needed {
             Tier::Hot
-        } else if connected < needed {
+        } else if connected.saturating_add(blind) < needed {
             Tier::Cold
         } else if also_hot < needed {
             Tier::Warm
@@ -95,7 +96,7 @@ impl ParticipantCounts {
         ErrorCode::WalletTier.refuse(if blind >= needed {
             reasons::tier_too_many_blind_cosigners(tier.name(), blind, all, needed)
         } else if tier == Tier::Cold {
-            reasons::tier_too_many_connected_signers(connected, all, needed)
+            reasons::tier_too_many_connected_signers(connected.saturating_add(blind), all, needed)
         } else {
             reasons::tier_too_many_hot_signers(tier.name(), also_hot, all, needed)
         })

@@ -17,7 +17,6 @@
 mod archive;
 mod binaries;
 mod client;
-mod cold_wallet;
 mod compliance;
 mod desk;
 mod fresh_host;
@@ -41,6 +40,7 @@ mod server;
 mod signers;
 mod transfers;
 mod twins;
+mod warm_wallet;
 
 pub use binaries::Binaries;
 pub(crate) use binaries::run;

@@ -6,7 +6,7 @@ use std::panic::resume_unwind;
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
-use super::{Deployment, Desk, cold_wallet::cold_wallet};
+use super::{Deployment, Desk, warm_wallet::warm_wallet};
 use crate::{
     journey::{CONFIRMED_DEPTH, Custody},
     regtest::{BitcoinRegtest as _, COIN},
@@ -32,19 +32,19 @@ pub struct SampleToken {
 }
 
 impl Deployment {
-    /// Creates a hot wallet on Litecoin and on Ethereum and a cold one on Litecoin, with funded
+    /// Creates a hot wallet on Litecoin and on Ethereum and a warm one on Litecoin, with funded
     /// house accounts and clients, and lets all wallets pay any address. Returns once every deposit
     /// is credited, which takes an observer.
     pub(super) fn add_sample_data(&self, has_auto_approvers: bool) -> SampleToken {
         let Self { desk, networks, .. } = self;
-        let ([litecoin, ether, cold], contract) = std::thread::scope(|scope| {
+        let ([litecoin, ether, warm], contract) = std::thread::scope(|scope| {
             let litecoin = scope.spawn(|| hot_wallet(desk, LITECOIN, Protocol::FrostSecp256k1Tr));
             let ether = scope.spawn(|| hot_wallet(desk, ETHEREUM, Protocol::Dkls23Secp256k1));
-            let cold = scope.spawn(|| cold_wallet(desk, LITECOIN));
+            let warm = scope.spawn(|| warm_wallet(desk, LITECOIN));
             // A coinbase matures after 100 blocks.
             networks.litecoin.mine(105);
             let contract = networks.ethereum.deploy(COIN);
-            let wallets = [litecoin, ether, cold]
+            let wallets = [litecoin, ether, warm]
                 .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
             (wallets, contract)
         });
@@ -63,7 +63,7 @@ impl Deployment {
         let harbor = client(&ether, "Harbor Trading");
         let tokens = desk.in_token(&harbor, asset);
         let coins =
-            [(&litecoin, 5 * LTC), (&cold, 60 * LTC), (&aurora, 25 * LTC), (&pension, 8 * LTC)];
+            [(&litecoin, 5 * LTC), (&warm, 60 * LTC), (&aurora, 25 * LTC), (&pension, 8 * LTC)];
         for (custody, amount) in coins {
             networks.litecoin.fund(&custody.address, amount.try_into().expect("a small amount"));
         }

@@ -1,7 +1,7 @@
-//! The cold wallet of the sample data. It needs no air-gapped signer, whose offline signing
-//! sessions would delay the start.
+//! The warm wallet of the sample data. A cold one would need an air-gapped signer, whose offline
+//! signing sessions would delay the start.
 //!
-//! A tier is cold only if neither the connected signers nor the external cosigners reach the
+//! A tier is warm only if neither hot wallets' signers nor the external cosigners reach the
 //! threshold on their own, and a multisig key must survive the loss of one of its keys. The
 //! smallest such key is 3-of-4, with two of each.
 
@@ -51,17 +51,17 @@ impl ExternalCosigner {
     }
 }
 
-/// Creates a cold wallet, and returns its house account. The cosigners' keys are discarded, so it
+/// Creates a warm wallet, and returns its house account. The cosigners' keys are discarded, so it
 /// can never pay.
-pub(super) fn cold_wallet(desk: &Desk, network: Network) -> Custody {
-    let house = desk.custody_of(AccountKind::House, Tier::Cold, cold_key(desk), network);
-    desk.label_wallet(&house, &format!("Cold {}", network.symbol()));
+pub(super) fn warm_wallet(desk: &Desk, network: Network) -> Custody {
+    let house = desk.custody_of(AccountKind::House, Tier::Warm, warm_key(desk), network);
+    desk.label_wallet(&house, &format!("Warm {}", network.symbol()));
     desk.label_client(&house, &format!("Reserves in {}", network.symbol()));
     house
 }
 
 /// Creates the multisig key, and returns its ID once all four keys have proven possession.
-fn cold_key(desk: &Desk) -> String {
+fn warm_key(desk: &Desk) -> String {
     let cosigners = ["vault-zurich", "vault-oslo"].map(ExternalCosigner::generate);
     let public = cosigners
         .each_ref()

@@ -12,7 +12,6 @@ use crate::{
     governance::{
         ActiveGovernance, Cosignatures, Enrollment, GovernanceQuorums, User, WitnessAlgorithm,
     },
-    policy::Requirement,
     signer::SignerBuild,
 };
 use std::collections::BTreeSet;
@@ -60,21 +59,50 @@ pub(crate) fn describe_build(running: &SignerBuild) -> Phrase {
     phrase!("SHA-256 {}{}{}", build, hsm, Phrase::join("", waivers))
 }
 
-/// Lists the quorum for each kind of governance change, and the time lock on policy changes.
+/// Lists each governance quorum with everything that it can approve, and the veto period.
 pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
     let GovernanceQuorums { policy, users, keys, release, compliance, policy_delay_s } = quorums;
-    let needs = |what: &'static str, list: &[Requirement]| {
-        phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("no approval"))
-    };
-    let clearing = "clearing a compliance review";
-    Message::default()
-        .line(needs("a policy change", policy))
-        .line(needs("a change to users, service accounts, signers, witnesses or quorums", users))
-        .line(needs("a key ceremony", keys))
-        .line(needs("releasing anything frozen, quarantined or stopped", release))
-        .lines((!compliance.is_empty()).then(|| needs(clearing, compliance)))
-        .line(phrase!("  a policy change is time-locked for {}", duration(*policy_delay_s)))
+    let lists = [
+        ("policy", policy, POLICY_POWERS),
+        ("users", users, USERS_POWERS),
+        ("keys", keys, KEYS_POWERS),
+        ("release", release, RELEASE_POWERS),
+        ("compliance", compliance, COMPLIANCE_POWERS),
+    ];
+    let mut message = Message::default();
+    for (name, list, powers) in lists.into_iter().filter(|(_, list, _)| !list.is_empty()) {
+        message = message
+            .line(phrase!("  the {} quorum is {}, and can", name, Phrase::join(" and ", list)))
+            .lines(powers.iter().map(|power| phrase!("    {}", *power)));
+    }
+    message.line(phrase!("  the veto period is {}", duration(*policy_delay_s)))
 }
+
+const POLICY_POWERS: &[&str] = &[
+    "change the policy, write off frozen balances and open proofs of reserves",
+    "rotate real funds to a less protected wallet, if it is larger than the keys quorum",
+    "roll back the log, unless the users quorum is larger",
+];
+const USERS_POWERS: &[&str] = &[
+    "change every quorum, its members, their approval keys and origins, and the veto period",
+    "enroll, remove and reinstate users and service accounts, including observers",
+    "change signers, witnesses, admitted builds, the log's keys and its protocol version",
+    "roll back the log, if it is larger than the policy quorum",
+];
+const KEYS_POWERS: &[&str] = &[
+    "generate and reshare keys, and move all of a wallet's funds to another by rotation",
+    "extend wallets to other networks, and change the labels that approvers see",
+];
+const RELEASE_POWERS: &[&str] = &[
+    "lift freezes, halts and quarantines, and release balances that an issuer froze",
+    "clear, hold or pay out deposits from sanctioned senders",
+    "cancel, refund or raise the max fee of transfers that have no human quorum of their own",
+];
+const COMPLIANCE_POWERS: &[&str] = &[
+    "stand in for observers, by confirming deposits and the outcomes of transfers",
+    "clear screening checks, hold deposits and choose where they are paid",
+    "set clients' status, admit counterparties and accept older or shorter sanctions lists",
+];
 
 /// Lists the witnesses, how many of them must cosign, and how long a cosignature stays valid.
 pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {

@@ -716,3 +716,22 @@ fn an_open_proposal_escapes_neither_a_stricter_quorum_nor_a_smaller_group() {
         assert!(!has_officer(&ledger));
     }
 }
+
+#[test]
+fn approvers_read_what_each_quorum_can_do() {
+    let mut ledger = TestLedger::new(governance_with_officers());
+    let mut quorums = governance_with_officers().quorums;
+    quorums.compliance.clone_from(&quorums.users);
+    ledger.run(users(&ledger, 1, &UserChange::ChangeQuorums(quorums)));
+    let text = ledger.approval_message(proposal_id(1), ANN, Vote::Approve);
+    for (quorum, power) in [
+        ("policy", "roll back"),
+        ("users", "veto period"),
+        ("keys", "rotation"),
+        ("release", "sanctioned"),
+        ("compliance", "stand in for observers"),
+    ] {
+        let section = text.split("\n  the ").find(|section| section.starts_with(quorum));
+        assert!(section.unwrap().contains(power), "{text}");
+    }
+}

@@ -137,7 +137,8 @@ macro_rules! proposal_kinds {
 proposal_kinds! {
     // Each row has the name in the log, the variant and its type, the roles that may initiate it,
     // and the governance quorum that approves it. The policy determines the approvers of transfers
-    // and book transfers, so the quorum in those two rows is unused.
+    // and book transfers, so the quorum in those two rows is unused. Add each new kind to its
+    // quorum's powers in `approval_message/governance.rs`.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
     "book_transfer" = BookTransfer(BookTransfer), [Initiator] => release;
     "key_ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;

@@ -46,7 +46,7 @@ fn only_its_users_can_sign_the_genesis_message() {
     let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
     let shown = shown["message"].as_str().unwrap();
     assert!(shown.starts_with("Strongroom genesis message, version 1\n"));
-    assert!(shown.contains("a key ceremony needs 2 of board"));
+    assert!(shown.contains("the keys quorum is 2 of board"));
     let public = cli(&["approval-key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
     let bob = key_config(&home.path(""), "bob");

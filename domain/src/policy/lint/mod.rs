@@ -171,6 +171,17 @@ fn filters_overlap<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
     a.is_empty() || b.is_empty() || !a.is_disjoint(b)
 }
 
+/// Like [`Scope::covers`], but under this policy's allowlist, where `allowlisted` covers other labels.
+pub(super) fn covers(policy: &Policy, wide: &Scope, narrow: &Scope) -> bool {
+    if !wide.selects_all_allowlisted() || narrow.destinations.is_empty() {
+        return wide.covers(narrow);
+    }
+    let is_covered =
+        |listed| !narrow.fits_destination(Some(listed)) || wide.fits_destination(Some(listed));
+    Scope { destinations: BTreeSet::new(), ..wide.clone() }.covers(narrow)
+        && policy.destinations.iter().all(is_covered)
+}
+
 /// Whether some transfer can be in both scopes.
 pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
     let both = assets(policy, b);
@@ -217,7 +228,7 @@ fn inapplicable_reason(policy: &Policy, rule: &PolicyRule) -> Option<Reason> {
         return Some(reasons::scope_not_permitted());
     }
     let duplicate = policy.rules.iter().find(|other| {
-        other.id < rule.id && other.effect == rule.effect && other.scope.covers(scope)
+        other.id < rule.id && other.effect == rule.effect && covers(policy, &other.scope, scope)
     });
     duplicate.map(|other| reasons::rule_redundant(&other.id))
 }
@@ -232,7 +243,7 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<Re
         let other_approvals = policy.required().filter(|(other, _)| {
             other.effect.kind() == EffectKind::Approvals
                 && other.id != rule.id
-                && other.scope.covers(&rule.scope)
+                && covers(policy, &other.scope, &rule.scope)
         });
         let other_requirements = other_approvals.flat_map(|(_, require)| require);
         let requirements = require.iter().chain(other_requirements);

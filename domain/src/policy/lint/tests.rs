@@ -193,3 +193,14 @@ fn a_rule_that_needs_all_observers_is_found() {
 fn a_rule_for_observers_applies_without_a_permit() {
     assert_eq!(found(&clean([scoped("x-observed", only(ETH), observers(1))])), []);
 }
+
+#[test]
+fn a_forbid_on_allowlisted_overrides_a_permit_for_one_label_unless_it_is_any() {
+    let allowlisted = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
+    let mut policy = clean([scoped("x-forbid", allowlisted, RuleEffect::Forbid)]);
+    policy.rules[0].scope.destinations = [policy.destinations[0].label.clone()].into();
+    let overridden = (policy.rules[0].id.to_string(), FindingKind::Contradicts);
+    assert!(found(&policy).contains(&overridden));
+    policy.destinations[0].address = "any".parse().unwrap();
+    assert!(!found(&policy).contains(&overridden));
+}

@@ -19,7 +19,7 @@ impl RuleKind for Permit {
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         let forbids_all = |other: &&PolicyRule| {
-            other.effect == RuleEffect::Forbid && other.scope.covers(&rule.scope)
+            other.effect == RuleEffect::Forbid && lint::covers(policy, &other.scope, &rule.scope)
         };
         let contradictions = policy.rules.iter().filter(forbids_all).map(|other| {
             let reason = reasons::permit_overridden(&other.id);

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_domain::{
-    policy::{Groups, Label, Policy, lint, lint_observers},
+    policy::{Groups, Label, LintedWallet, Policy, lint, lint_observers, lint_wallets},
     reason::ReasonRenderer,
 };
 use strongroom_terminal::{CliOutput, counted, read_text};
@@ -114,7 +114,13 @@ impl Lint {
         } else {
             (invent_groups(self.groups.clone()), None)
         };
-        let mut findings = lint(&policy, &groups);
+        // Findings about existing wallets are the most urgent, so they come first.
+        let mut findings = Vec::new();
+        if self.groups.is_empty() {
+            let wallets = wallets(session).context("can't get the wallets, so pass --group")?;
+            findings.extend(lint_wallets(&policy, &wallets));
+        }
+        findings.extend(lint(&policy, &groups));
         findings.extend(lint_observers(&policy, observers));
         findings.extend(imitations(&policy)?);
         let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
@@ -131,6 +137,24 @@ impl Lint {
         ensure!(findings.is_empty(), "{count} to review before you propose this policy");
         Ok(())
     }
+}
+
+/// Returns the wallets that are in use.
+fn wallets(session: &Session) -> Result<Vec<LintedWallet>> {
+    let keys = session.all_rows("/keys", &[])?;
+    let mut wallets = Vec::new();
+    for wallet in session.all_rows("/wallets", &[])? {
+        let is_in_use = wallet.text("state") == "active" && wallet.at("successor_id").is_null();
+        let key = keys.iter().find(|key| key.at("key") == wallet.at("key_id"));
+        let Some(key) = key.filter(|_| is_in_use) else { continue };
+        wallets.push(LintedWallet {
+            id: wallet.parse("id")?,
+            network: wallet.parse("network")?,
+            tier: wallet.parse("tier")?,
+            protocol: key.parse("protocol")?,
+        });
+    }
+    Ok(wallets)
 }
 
 /// Returns the approver groups and the number of observers.

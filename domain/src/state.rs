@@ -404,7 +404,8 @@ impl State {
         self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).active()
     }
 
-    pub(crate) fn active_wallets(&self) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
+    /// Returns every wallet that has been created, including rotated ones.
+    pub fn active_wallets(&self) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
         self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.active().ok()?)))
     }
 

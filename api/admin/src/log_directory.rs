@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use strongroom_domain::{
-    Aggregate as _, ClientId, ErrorCode, Event, IdOrLabel, Network, RecordedEntry, Refusal, Stream,
-    WalletId,
+    Aggregate as _, ClientId, ErrorCode, Event, IdOrLabel, KeyId, Network, RecordedEntry, Refusal,
+    Stream, WalletId,
     account::AccountEvent,
     governance::Governance,
+    key::{KeyEvent, Protocol},
     labels::{LabelTarget, Labels},
-    wallet::WalletEvent,
+    policy::LintedWallet,
+    wallet::{Created, WalletEvent},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
 use strongroom_store::RawRow;
@@ -26,6 +28,9 @@ pub struct LogDirectory {
     pub labels: Labels,
     /// The network of each wallet that has been created.
     pub wallets: BTreeMap<WalletId, Network>,
+    /// The wallets that haven't been rotated.
+    pub wallets_in_use: Vec<LintedWallet>,
+    protocols: BTreeMap<KeyId, Protocol>,
     /// The clients that have an account.
     clients: BTreeSet<ClientId>,
 }
@@ -42,7 +47,19 @@ impl LogDirectory {
                 (_, Event::Governance(event)) => self.governance.evolve(event, entry.time),
                 (_, Event::Label(event)) => self.labels.evolve(event, entry.time),
                 (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => {
-                    self.wallets.insert(*id, created.network);
+                    let Created { network, key, tier } = *created;
+                    self.wallets.insert(*id, network);
+                    if let Some(&protocol) = self.protocols.get(&key) {
+                        self.wallets_in_use.push(LintedWallet { id: *id, network, tier, protocol });
+                    }
+                    Ok(())
+                }
+                (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(_))) => {
+                    self.wallets_in_use.retain(|wallet| wallet.id != *id);
+                    Ok(())
+                }
+                (_, Event::Key(KeyEvent::CeremonyRequested(requested))) => {
+                    self.protocols.insert(requested.plan.key, requested.plan.protocol);
                     Ok(())
                 }
                 (_, Event::Account(AccountEvent::Opened(opened))) => {

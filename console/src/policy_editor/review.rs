@@ -1,9 +1,9 @@
 //! What a user reviews before submitting a draft: its changes, and the linter's findings.
 
 use strongroom_domain::{
-    Reason,
+    Reason, State,
     governance::{ActiveGovernance, Role},
-    policy::{EffectKind, LintFinding, Policy, lint, lint_observers},
+    policy::{EffectKind, LintFinding, LintedWallet, Policy, lint, lint_observers, lint_wallets},
 };
 
 use super::{
@@ -121,8 +121,15 @@ pub(super) fn warnings(
     let groups = governance.groups();
     let accounts = governance.service_accounts.values();
     let observers = accounts.filter(|account| account.roles.contains(&Role::Observer)).count();
-    let findings =
-        |policy| [lint(policy, &groups), lint_observers(policy, Some(observers))].concat();
+    let wallets = context.state(wallets_in_use);
+    let findings = |policy| {
+        [
+            lint(policy, &groups),
+            lint_observers(policy, Some(observers)),
+            lint_wallets(policy, &wallets),
+        ]
+        .concat()
+    };
     let known = findings(draft.in_force);
     let (old, new): (Vec<_>, Vec<_>) =
         findings(&draft.policy).into_iter().partition(|finding| known.contains(finding));
@@ -135,6 +142,15 @@ pub(super) fn warnings(
         Some(DraftWarning { subject: change.title.clone(), text })
     });
     (own.chain(new.iter().map(warning)).collect(), old.iter().map(warning).collect())
+}
+
+fn wallets_in_use(state: &State) -> Vec<LintedWallet> {
+    let in_use = state.active_wallets().filter(|(_, wallet)| wallet.rotation.is_none());
+    let wallets = in_use.filter_map(|(id, wallet)| {
+        let protocol = state.keys.get(&wallet.key)?.existing().ok()?.plan.protocol;
+        Some(LintedWallet { id, network: wallet.network, tier: wallet.tier, protocol })
+    });
+    wallets.collect()
 }
 
 /// Warns if a change won't have the effect that its author probably expects.

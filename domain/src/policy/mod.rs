@@ -32,7 +32,9 @@ pub use compliance::{
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use label::{Label, LabelError, is_hidden};
-pub use lint::{FindingKind, LintFinding, lint, lint_observers, unobserved_networks};
+pub use lint::{
+    FindingKind, LintFinding, LintedWallet, lint, lint_observers, lint_wallets, unobserved_networks,
+};
 pub use offline_sessions::OfflineSessionLimits;
 pub use quantity::{CENTS, QuantityError, decimal_places, format_amount, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};

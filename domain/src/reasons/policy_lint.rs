@@ -12,6 +12,10 @@ crate::define_reasons! {
     small_deposits_unobserved() =
         "a compromised server could fabricate any number of deposits below the rule's threshold",
         next "Remove `over`";
+    threshold_ecdsa_uncapped(wallet: WalletId, asset: Asset) =
+        "wallet {wallet} can hold any amount of {asset} under a threshold ECDSA key, whose \
+         library is unaudited",
+        next "Add a `max_balance` rule that moves the excess to a wallet with another kind of key";
     no_spare_observer() =
         "deposits are blocked whenever one observer is unavailable",
         next "Enroll another observer";

@@ -5,7 +5,7 @@
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
 use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
-use crate::{Asset, Network, NetworkClass, Reason, reasons};
+use crate::{Asset, Network, NetworkClass, Reason, WalletId, key::Protocol, reasons, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -124,6 +124,39 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
         if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
             let reason = reasons::no_spare_observer();
             findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
+        }
+    }
+    findings
+}
+
+/// What [`lint_wallets`] needs to know about a wallet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LintedWallet {
+    /// The wallet's ID.
+    pub id: WalletId,
+    /// The network that it is on.
+    pub network: Network,
+    /// Its tier, by which rules can select it.
+    pub tier: Tier,
+    /// The protocol of its key.
+    pub protocol: Protocol,
+}
+
+/// Finds real funds that depend on the unaudited threshold ECDSA library without a max balance
+/// (decision 0029). Leave rotated wallets out of `wallets`, because they keep no funds.
+pub fn lint_wallets(policy: &Policy, wallets: &[LintedWallet]) -> Vec<LintFinding> {
+    let mut findings = Vec::new();
+    for &LintedWallet { id, network, tier, protocol } in wallets {
+        if protocol != Protocol::Dkls23Secp256k1 || !network.may_have_real_funds() {
+            continue;
+        }
+        let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
+        let tokens = policy.tokens.on(network).map(|(asset, _)| asset);
+        for asset in [network.native_asset()].into_iter().chain(tokens) {
+            if policy.max_balance(id, (network, tier), asset).is_none() {
+                let reason = reasons::threshold_ecdsa_uncapped(id, asset);
+                findings.push(LintFinding { rule: rule.clone(), kind: FindingKind::Hole, reason });
+            }
         }
     }
     findings

@@ -6,9 +6,11 @@
 //! `policy/tests/inputs.rs`.
 
 use crate::{
-    Amount,
+    Amount, Network, WalletId,
+    key::Protocol,
     policy::{tests::inputs::*, *},
     reasons,
+    wallet::Tier,
 };
 use std::collections::BTreeSet;
 
@@ -203,4 +205,28 @@ fn a_forbid_on_allowlisted_overrides_a_permit_for_one_label_unless_it_is_any() {
     assert!(found(&policy).contains(&overridden));
     policy.destinations[0].address = "any".parse().unwrap();
     assert!(!found(&policy).contains(&overridden));
+}
+
+#[test]
+fn real_funds_under_a_threshold_ecdsa_key_need_a_max_balance_for_each_asset() {
+    let [id, colder] = [1, 2].map(|n| WalletId(uuid::Uuid::from_u128(n)));
+    let (network, protocol) = (Network::ETHEREUM, Protocol::Dkls23Secp256k1);
+    let wallet = LintedWallet { id, network, tier: Tier::Hot, protocol };
+    let wallets = [
+        wallet,
+        LintedWallet { network: Network::ETHEREUM_DEV, ..wallet },
+        LintedWallet { protocol: Protocol::Pkcs11Secp256k1, ..wallet },
+    ];
+    let mut policy = clean([]);
+    admit(&mut policy, "usdc", "0x1");
+    let (_, token) = policy.tokens.0.pop_first().unwrap();
+    let usdc = "ethereum/usdc".parse().unwrap();
+    policy.tokens.0.insert(usdc, token);
+    for asset in [network.native_asset(), usdc] {
+        let findings = lint_wallets(&policy, &wallets);
+        assert_eq!(findings[0].reason, reasons::threshold_ecdsa_uncapped(id, asset));
+        let [max, keep, low] = [9, 5, 0].map(Amount::new);
+        policy.rules.push(rule("cap", MaxBalance { asset, max, keep, low, colder }));
+    }
+    assert_eq!(lint_wallets(&policy, &wallets), []);
 }

@@ -14,7 +14,7 @@ use strongroom_domain::{
     approval_key::ApprovalKey,
     freeze::HaltKeys,
     governance::{Role, User},
-    policy::{FindingKind, lint, lint_observers},
+    policy::{FindingKind, lint, lint_observers, lint_wallets},
     reason::ReasonRenderer,
 };
 use strongroom_rpc::NodeConfig;
@@ -63,6 +63,7 @@ fn policy(directory: &LogDirectory) -> Result<String> {
     // With too few observers, a warning about their lack of redundancy would only be noise.
     let enrolled = (to_enroll == 0).then(|| governance.observers().count());
     let mut findings = lint_observers(&governance.policy, enrolled);
+    findings.extend(lint_wallets(&governance.policy, &directory.wallets_in_use));
     findings.extend(lint(&governance.policy, &governance.groups()));
     let renderer = ReasonRenderer::default()
         .with_tokens(&governance.policy.tokens)

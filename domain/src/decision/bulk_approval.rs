@@ -109,12 +109,8 @@ fn approve_one(
     if let Subject::BookTransfer(book_transfer) = &votes.opened.subject
         && events.any(|event| matches!(event, Event::Account(_)))
     {
-        let Opened { initiator, quorums, .. } = &votes.opened;
-        booked.add(
-            state,
-            &ApprovedProposal { id, initiator: *initiator, quorums, now },
-            book_transfer,
-        )?;
+        let Opened { initiator, .. } = &votes.opened;
+        booked.add(state, &ApprovedProposal { id, initiator: *initiator, now }, book_transfer)?;
     }
     Ok(events)
 }
@@ -124,9 +120,8 @@ fn approve_one(
 pub fn explain_skipped(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
     let check = || {
         can_vote(state, id, user, now)?;
-        let Opened { subject, initiator, quorums, .. } =
-            &state.proposal(id).votes_unless_closed()?.opened;
-        subject.action().check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })
+        let Opened { subject, initiator, .. } = &state.proposal(id).votes_unless_closed()?.opened;
+        subject.action().check(state, &ApprovedProposal { id, initiator: *initiator, now })
     };
     check().err().unwrap_or_else(|| {
         let reason = reasons::bulk_approval_balances_changed();

@@ -129,7 +129,7 @@ pub(super) fn propose(
     }
     let NewProposal { id, initiator, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
-    subject.action().check(state, &ApprovedProposal { id, initiator, quorums: &quorums, now })?;
+    subject.action().check(state, &ApprovedProposal { id, initiator, now })?;
     open(state, new_proposal, subject, quorums, now)
 }
 
@@ -167,7 +167,7 @@ pub(super) fn record_vote(
     let approvers = approvers(state, votes)?;
     let events =
         state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
-    let Opened { subject, initiator, quorums, .. } = &votes.opened;
+    let Opened { subject, initiator, .. } = &votes.opened;
     let action = subject.action();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
         return Ok(events.and(action.on_abort(
@@ -181,7 +181,7 @@ pub(super) fn record_vote(
     {
         return Ok(events);
     }
-    let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
+    let approved = ApprovedProposal { id, initiator: *initiator, now };
     let events = events.and(action.execute(state, &approved)?);
     Ok(if action.stays_approved() { events } else { events.and(fulfilled(id)) })
 }

@@ -573,19 +573,6 @@ pub(crate) fn quorums(
     Ok(quorums)
 }
 
-/// Refuses a decision about a deposit whose sender was listed after the proposal was opened, if
-/// that means a different quorum must now decide.
-pub(crate) fn check_same_quorums(
-    state: &State,
-    id: DepositId,
-    opened_quorums: &Quorums,
-) -> Result<(), Refusal> {
-    if quorums(state, &ScreeningSubject::Deposit(id), opened_quorums.clone())? == *opened_quorums {
-        return Ok(());
-    }
-    ErrorCode::ScreeningInvalid.refuse(reasons::deposit_quorum_changed())
-}
-
 /// Records a check as cleared by the compliance officers who approved `proposal`.
 pub(crate) fn approve(
     state: &State,

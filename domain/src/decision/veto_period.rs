@@ -30,7 +30,7 @@ fn votes_of(state: &State, id: ProposalId) -> Result<&Votes, Refusal> {
 /// waiting, if too few of its approvals still count or a suspension blocks it.
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let votes = votes_of(state, id)?;
-    let Opened { subject, initiator, quorums, delay_s, .. } = &votes.opened;
+    let Opened { subject, initiator, delay_s, .. } = &votes.opened;
     let Some(approved_at) = votes.approved_at else {
         return ErrorCode::PolicyDelay.refuse(reasons::change_not_approved());
     };
@@ -50,7 +50,7 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
             return void(state, id, &refusal.reason);
         }
     }
-    let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
+    let approved = ApprovedProposal { id, initiator: *initiator, now };
     match subject.action().execute(state, &approved) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),
         // Keep the refusal out of the log. Entries must replay identically, so storing it

@@ -1,9 +1,7 @@
 //! Reasons why compliance screening blocks a transfer or deposit, or refuses a result.
 
 use crate::{
-    Address, DepositId, Reason, Timestamp, TransferId,
-    policy::TimeSpan,
-    screening::ScreeningCheck,
+    Address, DepositId, Reason, Timestamp, TransferId, policy::TimeSpan, screening::ScreeningCheck,
 };
 
 crate::define_reasons! {
@@ -56,8 +54,4 @@ crate::define_reasons! {
     deposit_sources_not_sanctioned() =
         "none of the deposit's source addresses is on a sanctions list, so there is nothing to \
          clear";
-    deposit_quorum_changed() =
-        "the deposit's sender was sanctioned after the proposal was opened, so a different quorum \
-         must decide",
-        next "Submit a new proposal";
 }

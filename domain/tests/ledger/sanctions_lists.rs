@@ -19,7 +19,7 @@ use crate::{
     },
 };
 use strongroom_domain::{
-    Command, DepositId, Digest, ErrorCode, FreezeId, Intent, ScreeningStatus, Timestamp,
+    AccountId, Command, DepositId, Digest, ErrorCode, FreezeId, Intent, ScreeningStatus, Timestamp,
     approval_message::{self, Vote},
     deposit::{Deposit, DepositSeen, HeldOutcome},
     freeze::{self, FreezeScope},
@@ -350,8 +350,8 @@ fn a_deposit_from_a_sanctioned_address_needs_the_release_quorum() {
     assert!(is_credited(&ledger, deposit));
 }
 
-/// The sender is sanctioned while the proposal to return the deposit is open, so the final approval
-/// is refused.
+/// The sender is sanctioned while the proposal to return the deposit is open, so the larger release
+/// quorum must approve it too.
 #[test]
 fn two_officers_cannot_return_a_deposit_from_a_sanctioned_sender() {
     let mut ledger = ledger_with_sanctions_list();
@@ -363,7 +363,10 @@ fn two_officers_cannot_return_a_deposit_from_a_sanctioned_sender() {
     ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
-    ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ScreeningInvalid);
+    for (approver, is_held) in [(BEN, false), (CAT, true)] {
+        ledger.approve(proposal_id(1), &[approver]);
+        assert_eq!(ledger.state.accounts.contains_key(&AccountId::held(deposit)), is_held);
+    }
 }
 
 /// The other checks still run, because compliance officers need their results to decide on the

@@ -19,7 +19,7 @@ pub struct AcceptList {
 }
 
 impl ProposalAction for AcceptList {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let Self { list, sha256 } = self.clone();
         let accept = Command::Accept(Accepted { list, sha256, proposal: approved.id });
         decide_on(Stream::Lists, &state.lists, accept)

@@ -5,7 +5,7 @@ use super::prelude::*;
 use crate::counterparties::{Admitted, Counterparty};
 
 impl ProposalAction for Counterparty {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let admit = Admitted { counterparty: self.clone(), proposal: approved.id };
         decide_on(Stream::Counterparties, &state.counterparties, admit)
     }

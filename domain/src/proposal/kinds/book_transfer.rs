@@ -172,10 +172,10 @@ impl BookedSums {
     pub(crate) fn add(
         &mut self,
         state: &State,
-        approved: &ApprovedProposal<'_>,
+        approved: &ApprovedProposal,
         book_transfer: &BookTransfer,
     ) -> Result<(), Refusal> {
-        let ApprovedProposal { id: proposal, initiator, now, .. } = *approved;
+        let ApprovedProposal { id: proposal, initiator, now } = *approved;
         let debits = [self.debits.as_slice(), &book_transfer.debits(state, initiator)].concat();
         state.policy()?.check_book_velocity(state, &debits, now)?;
         let cause =
@@ -230,7 +230,7 @@ impl ProposalAction for BookTransfer {
         book_transfer_quorums(state)
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         // A security officer may have disabled book transfers since this one was proposed.
         book_transfer_quorums(state)?;
         self.check_sides(state)?;

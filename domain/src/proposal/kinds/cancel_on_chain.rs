@@ -50,7 +50,7 @@ impl ProposalAction for CancelOnChain {
         inherited_quorums(state, self.transfer, default_quorums)
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let id = self.transfer;
         if let Some(batch) = state.transfer(id).batch() {
             return batch::refuse_member(batch);

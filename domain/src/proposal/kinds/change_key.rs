@@ -11,7 +11,7 @@ use crate::{
 impl ProposalAction for KeyChange {
     /// Starts the change. If a participant has been quarantined since the proposal was opened, this
     /// still succeeds, and the first protocol round fails.
-    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {
         state.decide_key(self.key, Command::Change(ChangeCommand::Approve))
     }
 

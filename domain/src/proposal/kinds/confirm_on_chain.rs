@@ -39,7 +39,7 @@ impl ProposalAction for ConfirmOnChain {
         screening::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         observers::check_manual_eligible(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             return ErrorCode::AttestationInvalid.refuse(reasons::attested_fact_changed());

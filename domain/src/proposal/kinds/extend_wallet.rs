@@ -22,7 +22,7 @@ pub struct ExtendWallet {
 }
 
 impl ProposalAction for ExtendWallet {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let original = state.active_wallet(self.wallet)?;
         if let Some(sibling) = &original.sibling {
             return ErrorCode::WalletState

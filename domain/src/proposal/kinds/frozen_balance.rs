@@ -52,7 +52,7 @@ fn frozen_facts(
 }
 
 impl ProposalAction for ReleaseFrozenBalance {
-    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {
         let balance = TokenBalance::find(state, self.wallet, &self.address, self.asset)?;
         if balance.frozen.is_none() {
             return ErrorCode::FreezeState
@@ -87,7 +87,7 @@ impl WriteOffFrozenBalance {
 }
 
 impl ProposalAction for WriteOffFrozenBalance {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let Self { wallet, asset, amount, height, account, .. } = *self;
         let balance = TokenBalance::find(state, wallet, &self.address, asset)?;
         let Some(frozen) = balance.frozen else {

@@ -32,7 +32,7 @@ impl ProposalAction for HoldDeposit {
         screening::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
     }
 
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
         screening::check_not_sanctioned(state, &self.to)?;
         let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
@@ -48,9 +48,8 @@ impl ProposalAction for HoldDeposit {
     }
 
     /// If the deposit is already held, only its destination changes.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let id = self.deposit;
-        screening::check_same_quorums(state, id, approved.quorums)?;
         check_unchanged(state, id, approved.id)?;
         self.check(state, approved)?;
         let account = AccountId::held(id);

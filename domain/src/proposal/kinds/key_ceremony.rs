@@ -26,7 +26,7 @@ pub struct KeyCeremony {
 }
 
 impl ProposalAction for KeyCeremony {
-    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {
         state.decide_key(self.plan.key, Command::Approve)
     }
 

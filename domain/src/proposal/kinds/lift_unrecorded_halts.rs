@@ -24,7 +24,7 @@ impl LiftUnrecordedHalts {
 }
 
 impl ProposalAction for LiftUnrecordedHalts {
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
         let count = self.halts.len();
         if !(1..=Self::MAX_HALTS).contains(&count) {
             return ErrorCode::CountLimit
@@ -43,7 +43,7 @@ impl ProposalAction for LiftUnrecordedHalts {
 
     /// Skips halts that have been recorded meanwhile: their signatures are then known to be
     /// authentic, which the approvers didn't know.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let log = state.governance.in_force()?.log;
         let mut by_id: BTreeMap<_, _> =
             self.halts.iter().map(|signed| (signed.halt.id(log), signed.clone())).collect();

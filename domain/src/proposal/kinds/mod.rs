@@ -181,11 +181,9 @@ pub struct ProposalKind {
 
 /// The context for executing a proposal that has reached its quorum, or for a dry run when it is
 /// opened.
-pub(crate) struct ApprovedProposal<'a> {
+pub(crate) struct ApprovedProposal {
     pub(crate) id: ProposalId,
     pub(crate) initiator: UserId,
-    /// The quorums that the proposal was opened with.
-    pub(crate) quorums: &'a Quorums,
     /// The timestamp of the entry being decided.
     pub(crate) now: Timestamp,
 }
@@ -200,7 +198,7 @@ pub(crate) trait ProposalAction {
 
     /// Refuses an action that would fail if it were approved now, so that it never reaches
     /// approvers. The default is a dry run of [`Self::execute`].
-    fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
         self.execute(state, if_approved).map(drop)
     }
 
@@ -210,7 +208,7 @@ pub(crate) trait ProposalAction {
     }
 
     /// Returns the events that follow when the quorum is reached and any veto period has passed.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult;
 
     /// Returns whether further steps follow [`Self::execute`]. If so, the proposal stays approved
     /// until they finish; otherwise it is fulfilled immediately.

@@ -13,7 +13,7 @@ impl ProposalAction for Policy {
         true
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let changed = PolicyChanged { proposal: approved.id, policy: self.clone() };
         let events = state.decide_governance(Command::EnactPolicy(changed))?;
         self.check_keeps_networks(state)?;

@@ -10,7 +10,7 @@ use crate::decision::reserves;
 pub struct ProveReserves {}
 
 impl ProposalAction for ProveReserves {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         reserves::open(state, Some(approved.id))
     }
 

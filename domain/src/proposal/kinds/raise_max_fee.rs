@@ -23,7 +23,7 @@ pub struct RaiseMaxFee {
 }
 
 impl RaiseMaxFee {
-    fn command(&self, approved: &ApprovedProposal<'_>) -> transfer::Command {
+    fn command(&self, approved: &ApprovedProposal) -> transfer::Command {
         let raised = MaxFeeRaised { proposal: approved.id, max_fee: self.max_fee };
         transfer::Command::RaiseMaxFee(raised)
     }
@@ -35,7 +35,7 @@ impl ProposalAction for RaiseMaxFee {
     }
 
     /// Requires a higher max fee than before, and one that the policy allows.
-    fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
         let request = state.request(self.transfer)?;
         state.decide_transfer(self.transfer, self.command(if_approved))?;
         let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
@@ -44,7 +44,7 @@ impl ProposalAction for RaiseMaxFee {
 
     /// Increases the account's hold and the wallet's reservation, unless the fee is subtracted from
     /// the amount.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let id = self.transfer;
         let request = state.request(id)?;
         let mut raised = request.clone();

@@ -30,7 +30,7 @@ impl Reinstate {
 }
 
 impl ProposalAction for Reinstate {
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
         let suspensions = &state.governance.in_force()?.suspensions;
         if self.suspensions.is_empty() {
             return ErrorCode::CountLimit.refuse(reasons::reinstatement_empty());
@@ -42,7 +42,7 @@ impl ProposalAction for Reinstate {
     }
 
     /// Skips suspensions that have ended meanwhile, so that they don't block the rest.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let suspensions = &state.governance.in_force()?.suspensions;
         let in_force = self.suspensions.iter().filter_map(|id| suspensions.find(*id));
         let reinstated = in_force.map(|(user, suspension)| UserReinstated {

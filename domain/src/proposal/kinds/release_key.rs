@@ -12,7 +12,7 @@ pub struct ReleaseKey {
 }
 
 impl ProposalAction for ReleaseKey {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let release = key::Command::Release { proposal: approved.id };
         state.decide_key(self.key, release)
     }

@@ -16,7 +16,7 @@ pub struct ReleaseSigner {
 }
 
 impl ProposalAction for ReleaseSigner {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let release = Command::Release(Released { proposal: approved.id });
         state.decide_signer(self.signer, release)
     }

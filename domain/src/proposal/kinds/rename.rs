@@ -15,7 +15,7 @@ pub struct Rename {
 }
 
 impl ProposalAction for Rename {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let Self { labeled, label } = self.clone();
         labels::record(state, LabelChanged { labeled, label, proposal: Some(approved.id) })
     }

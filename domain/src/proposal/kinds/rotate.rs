@@ -29,7 +29,7 @@ impl ProposalAction for Rotation {
 
     /// Earlier rotation transfers count toward the total fee budget, so a repeated rotation must
     /// leave room for at least one more.
-    fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
         self.execute(state, if_approved)?;
         let budget = state.budgets.get(&self.wallet).cloned().unwrap_or_default();
         let Self { max_fee, fee_total, .. } = *self;
@@ -45,7 +45,7 @@ impl ProposalAction for Rotation {
         ErrorCode::RotationInvalid.refuse(reason)
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         check_wallets(state, self)?;
         let ApprovedProposal { id: proposal, initiator, .. } = *approved;
         let rotate =

@@ -29,11 +29,11 @@ impl ProposalAction for ProposedScreening {
         screening::quorums(state, &self.about, default_quorums)
     }
 
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
         screening::check_proposed(state, &self.about, &self.check)
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         if let ScreeningSubject::Deposit(id) = self.about {
             check_unchanged(state, id, approved.id)?;
         }

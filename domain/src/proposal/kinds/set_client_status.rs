@@ -25,7 +25,7 @@ pub struct SetClientStatus {
 }
 
 impl ProposalAction for SetClientStatus {
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         if self.clients.is_empty() || self.clients.len() > MAX_CLIENTS {
             return clients::refuse(reasons::client_count_out_of_range(
                 self.clients.len(),

@@ -17,7 +17,7 @@ impl ProposalAction for SignerChange {
         matches!(self, Self::Enroll(_)) && state.may_have_real_funds()
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
         let events = state.decide_governance(Command::ChangeSigners(changed))?;
         check_use(state, self)?;

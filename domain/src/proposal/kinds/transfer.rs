@@ -51,7 +51,7 @@ pub enum TransferAnomaly {
 }
 
 impl ProposalAction for ProposedTransfer {
-    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {
         state.decide_transfer(self.intent.transfer, Command::Approve)
     }
 

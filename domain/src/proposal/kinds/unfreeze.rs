@@ -22,7 +22,7 @@ impl Unfreeze {
 }
 
 impl ProposalAction for Unfreeze {
-    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
         let count = self.freezes.len();
         if !(1..=Self::MAX_FREEZES).contains(&count) {
             return ErrorCode::CountLimit
@@ -35,7 +35,7 @@ impl ProposalAction for Unfreeze {
     }
 
     /// Skips freezes that another proposal has lifted meanwhile, so that they don't block the rest.
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let lift = |freeze: &FreezeId| {
             let lift = freeze::Command::Lift { freeze: *freeze, proposal: approved.id };
             decide_on(Stream::Freezes, &state.freezes, lift)

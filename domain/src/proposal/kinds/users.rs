@@ -19,7 +19,7 @@ impl ProposalAction for UserChange {
             && state.may_have_real_funds()
     }
 
-    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         // The secret for a proof of reserves is derived from the log's key, so the key must not
         // change while a proof is open.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {

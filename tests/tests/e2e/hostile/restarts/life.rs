@@ -224,8 +224,8 @@ impl Reader<'_> {
 
 /// Saves the signer's files for the tests in `signer/tests/torn.rs` and as seeds of the fuzzer.
 fn keep_files(reader: &Reader<'_>) {
-    keep("../../tests/life/log.jsonl", &reader.file("log.jsonl"));
-    keep("../../tests/life/journal", &reader.file("journal"));
+    keep("../../../signer/tests/life/log.jsonl", &reader.file("log.jsonl"));
+    keep("../../../signer/tests/life/journal", &reader.file("journal"));
     let first = |file: &str, lines: usize| -> Vec<u8> {
         let bytes = reader.file(file);
         bytes.split_inclusive(|byte| *byte == b'\n').take(lines).flatten().copied().collect()

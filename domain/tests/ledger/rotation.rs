@@ -6,12 +6,13 @@
 //! of their own, so the log accepts them only to that successor and within those fees. No account
 //! other than the fee account is charged.
 
-use crate::{commands::*, ledger::*, names::*, tokens};
+use crate::{commands::*, genesis::rule, ledger::*, names::*, rules::tightened, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, ErrorCode, Intent, KeyId,
     Network, Priority, ProposalId, Spends, Tokens, WalletId,
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
+    policy::{LimitPer, Velocity, VelocityLimit},
     proposal::Subject,
     transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, Transfer},
     wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
@@ -636,5 +637,29 @@ fn the_approval_message_names_the_successor_and_the_fee_account() {
     let fees = ["Fee at most:  0.00001000 LTC", "Fees in all:  0.00002000 LTC"];
     for part in [from.as_str(), &to, &payer].into_iter().chain(fees) {
         assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn no_chain_of_rotations_resets_a_velocity_limit() {
+    let mut ledger = ready();
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
+    let daily = rule("a-day", Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
+    ledger.run(tightened(&ledger, |policy| policy.rules.push(daily)));
+    ledger.approve_transfer(1, LTC_WALLET, 40_000);
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
+    rotate(
+        &mut ledger,
+        2,
+        Rotation { wallet: NEW_LTC, successor: OTHER_LTC, ..rotation(LTC_WALLET) },
+    );
+    for (n, amount, state) in [(2, 10_001, "refused"), (3, 10_000, "awaiting_approval")] {
+        ledger.run(Command::RequestTransfer {
+            intent: Intent { wallet: OTHER_LTC, ..intent(n, LTC_WALLET, amount) },
+            proposal: transfer_proposal(n),
+            initiator: INITIATOR,
+            expires_at: ledger.in_an_hour(),
+        });
+        assert_eq!(ledger.state.transfers[&transfer(n)].name(), state);
     }
 }

@@ -188,7 +188,7 @@ fn a_change_that_extends_trust_waits_and_can_be_vetoed() {
 }
 
 #[test]
-fn removals_restrictions_and_renewals_take_effect_at_once() {
+fn removals_and_restrictions_take_effect_at_once() {
     let start = mainnet();
     for restriction in [
         UserChange::Remove { user: OLA },
@@ -267,6 +267,7 @@ fn a_rotation_to_a_less_protected_wallet_is_approved_like_a_policy_change() {
         (3, Tier::Warm, for_wallet(0xc00, RuleEffect::Forbid), true),
         (3, Tier::Warm, for_wallet(0xc01, RuleEffect::Forbid), false),
         (3, Tier::Warm, for_wallet(0xc01, RuleEffect::Permit), true),
+        (3, Tier::Warm, for_wallet(0xc01, Approvals { require: quorum(1, "risk") }.into()), true),
     ] {
         let mut config = config();
         config.quorums.policy = quorum(3, "treasury");

@@ -38,7 +38,7 @@ pub struct Velocity {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LimitPer {
-    /// One sum per source wallet.
+    /// One sum per source wallet, including the wallets that were rotated into it.
     Wallet,
     /// One sum per client.
     Client,
@@ -95,14 +95,16 @@ impl RuleKind for Velocity {
         // If a signer doesn't trust a request's timestamp, it counts the request from the earliest
         // time at which it is known to have existed. Otherwise backdating could move a request out
         // of the window.
-        let counted_late = input
-            .context
-            .late
-            .into_iter()
-            .flat_map(|late| late.within(&group, input.at, window_s, request_number));
-        let sums = usage
-            .within(&group, input.at, window_s, intent.transfer)
-            .chain(counted_late)
+        let late = input.context.late;
+        let groups = with_predecessors(group, input.context.wallets);
+        let sums = groups
+            .iter()
+            .flat_map(|group| {
+                let late = late.map(|late| late.within(group, input.at, window_s, request_number));
+                usage
+                    .within(group, input.at, window_s, intent.transfer)
+                    .chain(late.into_iter().flatten())
+            })
             .filter(|(asset, _)| scope.counts(*asset));
         let (before, own, limit) = match max {
             VelocityLimit::Amount { asset, .. } if asset != intent.asset.without_item() => {
@@ -237,6 +239,22 @@ impl VelocityLimit {
     }
 }
 
+/// Returns the groups whose usage counts toward that of `group`. A wallet inherits the usage of all
+/// wallets that were rotated into it, or the `keys` quorum could reset its limits at will.
+fn with_predecessors(
+    group: VelocityGroup,
+    wallets: &BTreeMap<WalletId, Wallet>,
+) -> Vec<VelocityGroup> {
+    let VelocityGroup::Wallet(heir) = group else { return vec![group] };
+    let successor =
+        |id: &WalletId| Some(wallets.get(id)?.active().ok()?.rotation.as_ref()?.rotation.successor);
+    // Rotations form no cycle, because a successor must not be rotated yet.
+    let predecessors = wallets
+        .keys()
+        .filter(|id| std::iter::successors(successor(id), successor).any(|next| next == heir));
+    predecessors.copied().chain([heir]).map(VelocityGroup::Wallet).collect()
+}
+
 /// Sums the value of earlier transfers, each at the price of its request. Transfers that had no
 /// price then are valued at the current price, and it is an error if there is none.
 fn total_value(
@@ -361,7 +379,9 @@ impl Policy {
             };
             for group in groups.iter().filter(is_limited) {
                 // No transfer has the nil id, so nothing is excluded from the sum.
-                let sums = usage.within(group, at, window_s, TransferId(Uuid::nil()));
+                let within = |group| usage.within(group, at, window_s, TransferId(Uuid::nil()));
+                let counted = with_predecessors(group.clone(), wallets);
+                let sums = counted.iter().flat_map(within);
                 let sums: Vec<_> = sums.filter(|(asset, _)| scope.counts(*asset)).collect();
                 let is_unpriced = sums.iter().any(|(_, tally)| !tally.unpriced.is_zero());
                 limits.push(LimitUsed {

@@ -97,10 +97,12 @@ fn weakens_protection(state: &State, rotation: &Rotation) -> Result<bool, Refusa
     let after = rules_of(state.policy()?, rotation.successor, new);
     let mut lost = before.iter().filter(|rule| !after.contains(rule));
     let mut gained = after.iter().filter(|rule| !before.contains(rule));
+    // A wallet without enough approvers pays nothing, so a rule that names some can unlock it.
+    let unlocking = [EffectKind::Permit, EffectKind::Approvals, EffectKind::Tiers];
     Ok(new.tier < old.tier
         || signers_needed(new)? < signers_needed(old)?
         || lost.any(|(effect, _)| effect.kind() != EffectKind::Permit)
-        || gained.any(|(effect, _)| effect.kind() == EffectKind::Permit))
+        || gained.any(|(effect, _)| unlocking.contains(&effect.kind())))
 }
 
 /// Returns the rules that can apply to a wallet, without the conditions that select the wallet.

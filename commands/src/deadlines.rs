@@ -7,7 +7,9 @@ use crate::{
     worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{
-    Command, ProposalId, State, Stream, Timestamp, TransferId, is_proposal_void,
+    Command, ProposalId, State, Stream, Timestamp, TransferId,
+    governance::Role,
+    is_proposal_void,
     proposal::{Proposal, Subject},
     transfer::Transfer,
 };
@@ -150,8 +152,19 @@ impl Job for Deadlines {
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();
         Ok(Next::Wait(StateReason {
             until: next,
-            ..StateReason::new(reasons::awaiting_votes_or_deadline())
+            ..self.bus.read(|state| wait_reason(state, *id))
         }))
+    }
+}
+
+/// Returns what a proposal is waiting for. A veto period protects real funds only if security
+/// officers hear of it, so it raises an alert.
+fn wait_reason(state: &State, id: ProposalId) -> StateReason {
+    match deadline(state, id) {
+        Some((at, Command::EnactProposal { .. })) if state.may_have_real_funds() => {
+            StateReason::new(reasons::veto_period_running(at)).alert(Role::Officer)
+        }
+        _ => StateReason::new(reasons::awaiting_votes_or_deadline()),
     }
 }
 

@@ -385,7 +385,7 @@ impl State {
 
     /// Whether a wallet exists on a network whose coins may have value. Wallets are never removed,
     /// so this stays true.
-    pub(crate) fn may_have_real_funds(&self) -> bool {
+    pub fn may_have_real_funds(&self) -> bool {
         self.active_wallets().any(|(_, wallet)| wallet.network.may_have_real_funds())
     }
 

@@ -2,6 +2,14 @@
 //! end.
 
 use super::*;
+use strongroom_domain::{
+    Network,
+    governance::{GovernanceQuorums, UserChange},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{ANN, BEN, INITIATOR},
+};
 use uuid::Uuid;
 
 fn at(seconds: u64) -> Timestamp {
@@ -45,4 +53,20 @@ fn a_reminder_keeps_its_id() {
     let ids: Vec<_> = reminders(&period(0, 600)).iter().map(Reminder::id).collect();
     let id = "00000000-0000-0000-0000-000000000007";
     assert_eq!(ids, [format!("time-lock-{id}-half"), format!("time-lock-{id}-nine_tenths")]);
+}
+
+#[test]
+fn officers_are_alerted_while_they_can_veto_a_change() {
+    let mut ledger = TestLedger::on(Network::OPTIMISM);
+    // Lengthening the veto period takes effect at once, but shortening it waits.
+    for (policy_delay_s, alerted) in [(3_600, None), (60, Some(Role::Officer))] {
+        let quorums = ledger.state.governance.in_force().unwrap().quorums.clone();
+        let change = UserChange::ChangeQuorums(GovernanceQuorums { policy_delay_s, ..quorums });
+        let proposal = ProposalId(Uuid::from_u128(policy_delay_s.into()));
+        let (subject, expires_at) = (change.into(), ledger.in_an_hour());
+        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        assert!(wait_reason(&ledger.state, proposal).alert.is_none());
+        ledger.approve(proposal, &[ANN, BEN]);
+        assert_eq!(wait_reason(&ledger.state, proposal).alert.map(|alert| alert.role), alerted);
+    }
 }

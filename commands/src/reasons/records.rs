@@ -16,6 +16,9 @@ strongroom_domain::define_reasons! {
         next "Check the request's values";
     awaiting_proposal_entry() =
         "waiting for the proposal's log entry to be written";
+    veto_period_running(until: Timestamp) =
+        "a quorum has approved this change, which takes effect at {until}",
+        next "Review it, and veto it if you don't expect it";
     awaiting_votes_or_deadline() =
         "waiting for votes, or for the proposal's deadline";
     client_owes_overdraft(client: ClientId, overdraft: AssetAmount) =

@@ -85,6 +85,7 @@ mod siblings;
 // The signers, in the test's process or in their own.
 mod signers;
 // Unauthorized connections, and bytes that aren't requests.
+mod stale_approvals;
 mod strangers;
 // Malicious fee bumps and cancellations.
 mod stuck;

@@ -1,0 +1,68 @@
+//! Ceremonies that a compromised server runs although their approval no longer counts, or rests on
+//! a backdated change.
+
+use strongroom_domain::{
+    Bytes, Command, ErrorCode,
+    governance::{GovernanceQuorums, UserChange},
+    key::{Joining, KeyChange, Protocol},
+    protocol::{SessionPurpose, SignerResponse},
+};
+use strongroom_domain_testkit::{
+    institution::suspend,
+    names::{BEN, OLA, any_failure, clock},
+};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
+
+use super::{
+    cluster::Cluster,
+    governed::{agree, ask, governed_by, next, two_hours_ago},
+    rounds::{PARTICIPANTS, ProtocolMessages},
+};
+
+/// Returns why the first signer refuses to begin a ceremony, if it does.
+fn refusal(cluster: &Cluster, work: SessionPurpose) -> Option<ErrorCode> {
+    match &cluster.round(&[0], work, &Bytes::default(), 1, &ProtocolMessages::default()).1[..] {
+        [] => None,
+        [(_, SignerResponse::Refused(refusal))] => Some(refusal.code),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Approves a refresh, or a reshare if a signer is `joining`.
+fn change(cluster: &mut Cluster, wallet: &TestWallet, joining: Option<Joining>) -> SessionPurpose {
+    let (key, helpers) = (wallet.key, wallet.signers.clone());
+    let epoch = cluster.agree_to(KeyChange { key, dropped: [].into(), joining, helpers });
+    SessionPurpose::Change { key, epoch }
+}
+
+#[test]
+fn no_ceremony_runs_on_a_suspended_approvers_vote() {
+    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
+    let key = cluster.request_key(Protocol::FrostSecp256k1Tr, &PARTICIPANTS, true);
+    let refresh = change(&mut cluster, &wallet, None);
+    cluster.ledger.run(suspend(OLA, BEN));
+    for work in [SessionPurpose::Ceremony { key }, refresh] {
+        assert_eq!(refusal(&cluster, work), Some(ErrorCode::SignerQuorum));
+    }
+}
+
+#[test]
+fn a_backdated_veto_period_delays_a_new_share_but_no_refresh() {
+    let (mut cluster, wallet, _) = governed_by(two_hours_ago(), |_| ());
+    let ledger = &mut cluster.ledger;
+    let quorums = ledger.state.governance.in_force().unwrap().quorums.clone();
+    let quorums = GovernanceQuorums { policy_delay_s: 3_600, ..quorums };
+    agree(ledger, UserChange::ChangeQuorums(quorums).into());
+    let proposal = ask(ledger, next(ledger).into());
+    ledger.reach_quorum(proposal);
+    ledger.now = clock();
+    ledger.run(Command::EnactProposal { proposal });
+
+    let refresh = change(&mut cluster, &wallet, None);
+    assert_eq!(refusal(&cluster, refresh), None);
+    let (key, reason) = (wallet.key, any_failure());
+    cluster.ledger.run(Command::FailKeyChange { key, reason });
+    let joining = Joining { signer: cluster.id(3), index: 4 };
+    let reshare = change(&mut cluster, &wallet, Some(joining));
+    assert_eq!(refusal(&cluster, reshare), Some(ErrorCode::TimeLock));
+}

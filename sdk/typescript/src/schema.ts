@@ -2597,11 +2597,11 @@ export interface components {
              */
             paid_decimal: string | null;
             /**
-             * @description `network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens.
+             * @description `network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked repaid an overdraft.
              * @example deposit
              * @enum {string}
              */
-            purpose: "deposit" | "withdrawal" | "network_fee" | "book_transfer" | "reversal" | "write_off";
+            purpose: "deposit" | "withdrawal" | "network_fee" | "book_transfer" | "reversal" | "write_off" | "overdraft_covered";
             /**
              * @description What was credited to the account, in base units.
              * @example 50000000

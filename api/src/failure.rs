@@ -262,7 +262,7 @@ pub enum SignatureError {
     /// The service account is unknown or expired, or the signature or source address is wrong. An
     /// unauthenticated caller must not learn which.
     #[error(
-        "no service account is authorized to send this request. Check its key, allowed networks and expiry"
+        "no service account is authorized to send this request. Check its key, allowed networks and expiry, and that it isn't suspended"
     )]
     Unauthorized,
 }

@@ -117,7 +117,11 @@ def test_no_false_address_is_shown(sandbox, exchange, user):
 
 def test_no_user_gets_a_new_wallets_omnibus_address(sandbox, exchange):
     user = User(sandbox, exchange, ETH, coins=0)
+    # Otherwise the sandbox responds only after key generation, which can outlast the timeout of a client that doesn't retry.
+    sandbox.settings(auto_approve=False)
     exchange.wallets[ETH] = exchange.sr.wallets.create(network=user.network).id
+    sandbox.settings(auto_approve=True)
+    wait_until(lambda: exchange.sr.wallets.get(exchange.wallets[ETH]).state == "active")
     with pytest.raises(ApiError) as refusal:
         exchange.deposit_address(user.name, ETH)
     assert refusal.value.problem["reason_code"] == "omnibus_address_of_client"

@@ -241,8 +241,10 @@ fn check_claim(state: &State, claim: &ChainClaim) -> Result<(), Refusal> {
 /// On OP Stack networks, the L1 data fee can take it above the transfer's limit. If the policy
 /// requires no observer who could attest that, the excess is left to reconciliation.
 pub fn bookable_fee(state: &State, transfer: TransferId, fee: Amount) -> Amount {
-    match (observers::required(state, AttestedFact::Outcome(transfer)), state.request(transfer)) {
-        (None | Some(0), Ok(request)) => fee.min(request.fee_limit()),
+    let facts = [AttestedFact::Outcome(transfer), AttestedFact::Paid(transfer)];
+    let required = facts.into_iter().find_map(|fact| observers::required(state, fact));
+    match (required, state.transfer(transfer).watched()) {
+        (None | Some(0), Some(attempts)) => fee.min(attempts.request.fee_limit()),
         _ => fee,
     }
 }

@@ -202,7 +202,7 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
             .authorized
             .fee
             .saturating_add(child_fee),
-        bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)),
+        bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(payment.confirmed.fee),
         child: child.map(|child| child.signed.transaction.clone()),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, AttestedFact::Paid(id))?,

@@ -1,0 +1,196 @@
+//! On OP Stack networks, the L1 data fee can take a payment's cost above its max fee.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "clippy treats helpers of an integration test as product code"
+)]
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use strongroom_chains::{SignedTx, TxParams};
+use strongroom_domain::{
+    Amount, BlockHash, Bytes, ChainEvidence, Command, Digest, Network, Priority, ProposalId, State,
+    Timestamp, Tokens, Txid, UserId, approval_message,
+    attestation::{Attestation, AttestedFact},
+    deposit::BlockRef,
+    evidence_for, fact_content,
+    governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
+    policy::Cleared,
+    proposal::Subject,
+    screening::ScreeningCheck,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    commands::{block, confirm, signed},
+    genesis::rule,
+    ledger::active_policy,
+    names::{ANN, BEN, ETH_WALLET, INITIATOR, LOG, key_of, public, sign, transfer},
+};
+use strongroom_follower::AskError;
+use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
+use strongroom_rpc::{
+    BroadcastOutcome, ChainNode, Inclusion, IsOurs, NodeFuture, NodePool, OnChainBalances,
+    ReadState, ScanScope, ScannedBlock, TransactionStatus,
+};
+use strongroom_worker::{Job as _, Next, StepError};
+use uuid::Uuid;
+
+const OBSERVER: UserId = UserId(Uuid::from_u128(0x0b5e));
+const NETWORK: Network = Network::OPTIMISM;
+/// The max fee of a [`TestLedger`]'s withdrawals.
+const MAX_FEE: u128 = 1_000;
+
+struct FixedLog(State);
+
+impl ReadState for FixedLog {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.0)
+    }
+}
+
+impl ObservedLog for FixedLog {
+    fn now(&self) -> Timestamp {
+        self.0.time
+    }
+
+    fn service_account(&self) -> UserId {
+        OBSERVER
+    }
+
+    async fn observe(&self, _: &BTreeMap<AttestedFact, Digest>) -> Result<(), StepError> {
+        unreachable!()
+    }
+
+    async fn report_unread(&self, _: Network, _: u64) -> Result<(), AskError> {
+        unreachable!()
+    }
+}
+
+/// A node at which every transaction has succeeded in block 1.
+struct StubNode {
+    cost: Amount,
+}
+
+impl ChainNode for StubNode {
+    fn status<'a>(&'a self, _: &'a Txid, _: u64) -> NodeFuture<'a, TransactionStatus> {
+        let inclusion =
+            Inclusion { at: block(1), confirmations: 1, succeeded: true, cost: Some(self.cost) };
+        Box::pin(async { Ok(TransactionStatus::InBlock(inclusion)) })
+    }
+
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
+        unreachable!()
+    }
+
+    fn block_hash(&self, _: u64) -> NodeFuture<'_, Option<BlockHash>> {
+        unreachable!()
+    }
+
+    fn block<'a>(
+        &'a self,
+        _: u64,
+        _: &'a Tokens,
+        _: IsOurs<'a>,
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
+        unreachable!()
+    }
+
+    fn tx_params(&self, _: Priority) -> NodeFuture<'_, TxParams> {
+        unreachable!()
+    }
+
+    fn submit<'a>(&'a self, _: &'a SignedTx, _: u64) -> NodeFuture<'a, BroadcastOutcome> {
+        unreachable!()
+    }
+
+    fn on_chain_balances<'a>(
+        &'a self,
+        _: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
+        unreachable!()
+    }
+
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+        unreachable!()
+    }
+}
+
+/// Signs withdrawal 1, and returns the command that confirms it with this fee.
+fn confirmation(ledger: &mut TestLedger, fee: u128) -> Command {
+    ledger.start_signing(1, ETH_WALLET, 5_000);
+    ledger.run(signed(1, 1));
+    let mut command = confirm(1, 1, 5_000, None);
+    let Command::ConfirmTransfer { confirmed, .. } = &mut command else { unreachable!() };
+    confirmed.fee = Amount::new(fee);
+    command
+}
+
+/// Returns whether an observer raises an alert if withdrawal 1 has cost this much on chain.
+async fn raises_alert(ledger: &TestLedger, cost: u128) -> bool {
+    let pool = NodePool::new(Arc::new(StubNode { cost: Amount::new(cost) }), Vec::new(), None);
+    let (log, nodes) = (FixedLog(ledger.state.clone()), [(NETWORK, Arc::new(pool))].into());
+    let (observer, _) = Observer::new(log, nodes, ObserverSettings::default());
+    let item = ObserverItem::Transfer(transfer(1));
+    let next = observer.step(&item, &mut ObserverScratch::default()).await.unwrap();
+    matches!(next, Next::Wait(wait) if wait.alert.is_some())
+}
+
+/// If the policy requires no observers, the ledger can't debit more than the max fee.
+#[tokio::test]
+async fn a_fee_that_was_capped_at_the_max_fee_raises_no_alert() {
+    for (fee, cost, is_false) in [(MAX_FEE, 1_200, false), (999, 1_200, true), (MAX_FEE, 999, true)]
+    {
+        let mut ledger = TestLedger::on(NETWORK);
+        let command = confirmation(&mut ledger, fee);
+        ledger.run(command);
+        assert_eq!(raises_alert(&ledger, cost).await, is_false, "{fee} debited, {cost} paid");
+    }
+}
+
+/// Returns a ledger whose policy requires [`OBSERVER`]'s attestations.
+fn observed_ledger() -> TestLedger {
+    let mut ledger = TestLedger::on(NETWORK);
+    let expires_at = ledger.in_an_hour();
+    let enroll = UserChange::EnrollServiceAccount(ServiceAccount {
+        id: OBSERVER,
+        key: public(&key_of(OBSERVER.0)),
+        roles: [Role::Observer].into(),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at,
+    });
+    let mut policy = active_policy(&ledger);
+    policy.version = 2;
+    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
+    policy.rules.push(rule("observed", observed));
+    policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+    let [first, second] = [0xd1, 0xd2].map(|id| ProposalId(Uuid::from_u128(id)));
+    for (proposal, subject) in [(first, enroll.into()), (second, Subject::PolicyChange(policy))] {
+        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        ledger.approve(proposal, &[ANN, BEN]);
+    }
+    ledger.run(Command::EnactProposal { proposal: second });
+    ledger
+}
+
+/// An observer that objected would never attest the payment, so it couldn't be finalized.
+#[tokio::test]
+async fn an_attested_fee_above_the_max_fee_raises_no_alert() {
+    let mut ledger = observed_ledger();
+    let command = confirmation(&mut ledger, 1_200);
+    let ChainEvidence::AttestedClaim(claim) = evidence_for(&ledger.state, &command) else {
+        panic!("the fee needs no attestation")
+    };
+    let fact = claim.fact();
+    ledger.run(Command::RecordClaim(claim));
+    let contents = [(fact, fact_content(&ledger.state, fact).unwrap())].into();
+    let signature = Bytes::default();
+    let mut signed =
+        ServiceAccountSignature { service_account: OBSERVER, at: ledger.now, signature };
+    let message = approval_message::attestation(LOG, &signed, &contents);
+    signed.signature = sign(&key_of(OBSERVER.0), &message);
+    ledger.run(Command::Observe(Attestation { facts: [fact].into(), signed }));
+    ledger.run(command);
+    assert!(!raises_alert(&ledger, 1_200).await);
+    assert!(raises_alert(&ledger, 1_100).await);
+}

@@ -8,7 +8,7 @@
 use super::{ActiveGovernance, GovernanceQuorums, Role, UserChange};
 use crate::{
     ErrorCode, Refusal,
-    policy::{EffectKind, Groups, Policy, Quorums, Requirement, requires_at_least},
+    policy::{EffectKind, Groups, Policy, Quorums, Requirement, covers, requires_at_least},
     reasons,
 };
 use std::collections::BTreeSet;
@@ -24,7 +24,8 @@ fn combined_approvals(policy: &Policy) -> usize {
     let required: Vec<_> = policy.required().collect();
     let mut most = 0;
     for &(rule, own) in &required {
-        let covering = required.iter().filter(|(other, _)| other.scope.covers(&rule.scope));
+        let covering =
+            required.iter().filter(|(other, _)| covers(policy, &other.scope, &rule.scope));
         let (fixed, tiers): (Vec<_>, Vec<_>) =
             covering.copied().partition(|(other, _)| other.effect.kind() == EffectKind::Approvals);
         let fixed: BTreeSet<_> = fixed.into_iter().flat_map(|(_, list)| list).chain(own).collect();

@@ -32,6 +32,7 @@ pub use compliance::{
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use label::{Label, LabelError, is_hidden};
+pub(crate) use lint::covers;
 pub use lint::{
     FindingKind, LintFinding, LintedWallet, lint, lint_observers, lint_wallets, unobserved_networks,
 };

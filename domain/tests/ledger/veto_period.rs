@@ -145,6 +145,13 @@ fn the_policy_quorum_must_match_rules_that_add_up() {
     policy.version += 1;
     policy.rules.push(rule("risk", Approvals { require: quorum(1, "risk") }));
     ledger.refused(propose(&ledger, 1, policy.clone().into()), ErrorCode::GovernanceTooWeak);
+    let mut by_label = policy.clone();
+    for rule in &mut by_label.rules {
+        rule.scope.destinations = ["allowlisted".to_owned().try_into().unwrap()].into();
+    }
+    by_label.rules.last_mut().unwrap().scope.destinations =
+        [policy.destinations[0].label.clone()].into();
+    ledger.refused(propose(&ledger, 1, by_label.into()), ErrorCode::GovernanceTooWeak);
     // In an emergency, the same rule blocks neither a tightening nor a successor wallet.
     ledger.run(Command::TightenPolicy { policy, user: OLA });
     let key = generate(&mut ledger, 1, 3);

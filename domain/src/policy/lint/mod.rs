@@ -205,7 +205,7 @@ fn filters_overlap<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
 }
 
 /// Like [`Scope::covers`], but under this policy's allowlist, where `allowlisted` covers other labels.
-pub(super) fn covers(policy: &Policy, wide: &Scope, narrow: &Scope) -> bool {
+pub(crate) fn covers(policy: &Policy, wide: &Scope, narrow: &Scope) -> bool {
     if !wide.selects_all_allowlisted() || narrow.destinations.is_empty() {
         return wide.covers(narrow);
     }

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_domain::{
+    labels::{LabelTarget, Labels},
     policy::{Groups, Label, LintedWallet, Policy, lint, lint_observers, lint_wallets},
     reason::ReasonRenderer,
 };
@@ -114,16 +115,17 @@ impl Lint {
         } else {
             (invent_groups(self.groups.clone()), None)
         };
+        let (wallets, labels) = if self.groups.is_empty() {
+            wallets(session).context("can't get the wallets, so pass --group")?
+        } else {
+            Default::default()
+        };
         // Findings about existing wallets are the most urgent, so they come first.
-        let mut findings = Vec::new();
-        if self.groups.is_empty() {
-            let wallets = wallets(session).context("can't get the wallets, so pass --group")?;
-            findings.extend(lint_wallets(&policy, &wallets));
-        }
+        let mut findings = lint_wallets(&policy, &wallets);
         findings.extend(lint(&policy, &groups));
         findings.extend(lint_observers(&policy, observers));
         findings.extend(imitations(&policy)?);
-        let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
+        let renderer = ReasonRenderer::default().with_tokens(&policy.tokens).with_labels(&labels);
         let mut text = if findings.is_empty() { "no findings".to_owned() } else { String::new() };
         let mut results = Vec::new();
         for finding in &findings {
@@ -139,22 +141,24 @@ impl Lint {
     }
 }
 
-/// Returns the wallets that are in use.
-fn wallets(session: &Session) -> Result<Vec<LintedWallet>> {
+/// Returns the wallets that are in use, and their labels.
+fn wallets(session: &Session) -> Result<(Vec<LintedWallet>, Labels)> {
     let keys = session.all_rows("/keys", &[])?;
-    let mut wallets = Vec::new();
+    let (mut wallets, mut labels) = (Vec::new(), Vec::new());
     for wallet in session.all_rows("/wallets", &[])? {
         let is_in_use = wallet.text("state") == "active" && wallet.at("successor_id").is_null();
         let key = keys.iter().find(|key| key.at("key") == wallet.at("key_id"));
         let Some(key) = key.filter(|_| is_in_use) else { continue };
+        let id = wallet.parse("id")?;
+        labels.extend(wallet.parse("label").map(|label| (LabelTarget::Wallet(id), label)));
         wallets.push(LintedWallet {
-            id: wallet.parse("id")?,
+            id,
             network: wallet.parse("network")?,
             tier: wallet.parse("tier")?,
             protocol: key.parse("protocol")?,
         });
     }
-    Ok(wallets)
+    Ok((wallets, labels.into_iter().collect()))
 }
 
 /// Returns the approver groups and the number of observers.

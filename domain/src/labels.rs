@@ -109,6 +109,14 @@ pub struct Labels {
     changes: u64,
 }
 
+/// Collects current labels, for a client of the API that renders reasons itself.
+impl FromIterator<(LabelTarget, Label)> for Labels {
+    fn from_iter<I: IntoIterator<Item = (LabelTarget, Label)>>(labels: I) -> Self {
+        let given = labels.into_iter().map(|(entity, label)| (entity, [(1, label)].into()));
+        Self { given: given.collect(), changes: 1 }
+    }
+}
+
 impl Labels {
     /// Returns the entity's current label, if it has one.
     pub fn get(&self, labeled: LabelTarget) -> Option<&Label> {

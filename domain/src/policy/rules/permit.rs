@@ -56,7 +56,11 @@ fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<Reason> {
         let listed = policy.destinations.iter().map(|destination| destination.network).filter(pays);
         let networks: BTreeSet<_> = listed.collect();
         if networks.is_empty() {
-            gaps.push(reasons::asset_without_destination(asset));
+            // A rule without a scope also matches every network that the deployment doesn't use.
+            let is_named = !rule.scope.assets.is_empty() || !rule.scope.networks.is_empty();
+            if is_named || policy.confirmations.keys().any(pays) {
+                gaps.push(reasons::asset_without_destination(asset));
+            }
             continue;
         }
         if !has_rule(EffectKind::Approvals) && !has_rule(EffectKind::Tiers) {

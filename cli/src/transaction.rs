@@ -311,7 +311,9 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     ];
     stdout
         .report(&transaction, Table::fields(fields.into_iter().chain(attempts).chain(refusals)))?;
-    if transaction.at("state") == "broadcast" && transaction.at("block_height").is_null() {
+    let is_mined = !transaction.at("block_height").is_null()
+        || transaction.at("unverified.state_reason.code") == "awaiting_observers";
+    if transaction.at("state") == "broadcast" && !is_mined {
         let id = transaction.suffix("id");
         stdout.hint(format_args!("\nTo bump its fee, run: strongroom transaction speed-up {id}"));
     }

@@ -20,14 +20,8 @@ impl Job for Overdrafts {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<AccountId> {
-        match wakeup {
-            Wakeup::Entry(Stream::Account(id))
-                if self.0.read(|state| state.overdrawn_accounts.contains(&id)) =>
-            {
-                vec![id]
-            }
-            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => vec![],
-        }
+        // Not only overdrawn accounts, because a repayment must close the alert.
+        if let Wakeup::Entry(Stream::Account(id)) = wakeup { vec![id] } else { vec![] }
     }
 
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {

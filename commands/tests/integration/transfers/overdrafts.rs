@@ -2,9 +2,9 @@
 //! alert for as long as the account is overdrawn.
 
 use strongroom_commands::overdrafts::Overdrafts;
-use strongroom_commands::worker::{Job as _, Next};
+use strongroom_commands::worker::{Job as _, Next, Wakeup};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
-use strongroom_domain::{Amount, Command, DepositId, Network, reason::ReasonParam};
+use strongroom_domain::{Amount, Command, DepositId, Network, Stream, reason::ReasonParam};
 use strongroom_domain_testkit::commands::txid;
 
 #[tokio::test]
@@ -25,5 +25,6 @@ async fn an_overdraft_raises_an_alert_until_a_deposit_covers_it() {
     assert_eq!(wait.reason.param("overdraft"), Some(&ReasonParam::Amount(owed)));
     bus.credit(wallet.deposit(txid(2).to_string(), 800)).await;
     assert!(job.items().is_empty());
+    assert_eq!(job.woken_by(Wakeup::Entry(Stream::Account(wallet.account))), [wallet.account]);
     assert_eq!(job.step(&wallet.account, &mut ()).await, Ok(Next::Done));
 }

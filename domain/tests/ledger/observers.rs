@@ -391,12 +391,15 @@ fn crediting_a_deposit_requires_attestations() {
 /// A deposit that compliance officers are about to hold for return to its sender.
 fn waiting_return() -> Waiting {
     let waiting = waiting_deposit();
-    let deposit = id_of_waiting_deposit();
+    let step = propose_return(&waiting.ledger, id_of_waiting_deposit());
+    Waiting { step, ..waiting }
+}
+
+fn propose_return(ledger: &TestLedger, deposit: DepositId) -> Command {
     let ending = HeldOutcome::Returned;
     let hold_deposit =
         HoldDeposit { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
-    let step = propose_as_compliance(&waiting.ledger, STEP_PROPOSAL, hold_deposit.into());
-    Waiting { step, ..waiting }
+    propose_as_compliance(ledger, STEP_PROPOSAL, hold_deposit.into())
 }
 
 #[test]
@@ -714,6 +717,7 @@ fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
     unspent.run(hold.clone());
     let text = unspent.approval_message(proposal_id(STEP_PROPOSAL), ANN, Vote::Approve);
     assert!(text.contains("it was credited before a reorg"), "{text}");
+    assert!(!text.contains("overdrawn"), "{text}");
 
     for n in 1..=2 {
         ledger.start_signing(n, ETH_WALLET, 901_000);
@@ -722,6 +726,15 @@ fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
     }
     reappear(&mut ledger);
     ledger.refused(hold, ErrorCode::AccountOverdraft);
+
+    // The payer's replacement has another ID, so only officers can tell that it was spent.
+    let deposit = see(&mut ledger, seen(ETH_WALLET, 11, 5_000).1);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
+    attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.run(propose_return(&ledger, deposit));
+    let text = ledger.approval_message(proposal_id(STEP_PROPOSAL), ANN, Vote::Approve);
+    let warning = text.lines().find(|line| line.starts_with("WARNING:"));
+    assert!(warning.is_some_and(|line| line.contains("overdrawn by 0.0000000000000028")), "{text}");
 }
 
 /// A compromised server shows the first officer a harmless sender.

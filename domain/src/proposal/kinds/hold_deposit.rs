@@ -147,7 +147,8 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
     let earlier_credit = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
     // The payer's replacement of a reverted transaction has another ID.
     let overdraft = state.active_account(seen.account).ok().map(|account| account.overdraft);
-    let overdrawn = overdraft.filter(|overdraft| !overdraft.is_zero()).map(|overdraft| {
+    let repaid = overdraft.filter(|owed| !owed.is_zero() && state.deposit(id).is_waiting());
+    let overdrawn = repaid.map(|overdraft| {
         let overdraft = quantity(state, overdraft, seen.asset);
         phrase!("the account is overdrawn by {}, which this deposit would repay", overdraft)
     });

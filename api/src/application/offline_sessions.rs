@@ -249,3 +249,28 @@ fn needed_checkpoints(
     };
     checkpoints.iter().enumerate().filter_map(needed).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use strongroom_eventlog::TreeHead;
+
+    use super::*;
+
+    #[test]
+    fn a_small_medium_proves_that_time_locks_and_veto_periods_are_over() {
+        let checkpoints = [10, 20, 30, 40, 50, 60].map(|seconds| {
+            Arc::new(CosignedCheckpoint {
+                origin: String::new(),
+                head: TreeHead { size: seconds, ..TreeHead::EMPTY },
+                text: String::new(),
+                cosigners: Vec::new(),
+                since: UNIX_EPOCH + Duration::from_secs(seconds),
+            })
+        });
+        for (veto_start, expected) in [(5, vec![20, 60]), (45, vec![20, 40, 60])] {
+            let needed = needed_checkpoints(&checkpoints, &[15], veto_start);
+            let sizes: Vec<_> = needed.iter().map(|checkpoint| checkpoint.head.size).collect();
+            assert_eq!(sizes, expected);
+        }
+    }
+}

@@ -24,6 +24,7 @@ mod keys;
 mod nodes;
 mod offline_sessions;
 mod records;
+mod reorgs;
 mod reserves;
 mod signers;
 mod transfers;

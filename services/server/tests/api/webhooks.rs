@@ -437,7 +437,8 @@ async fn an_endpoint_gets_no_events_once_its_creator_has_lost_access() {
     let home = with_officer();
     let mut erp = Receiver::start().await;
     let server = home.serve_with(ALLOW_LOOPBACK).await;
-    let path = format!("{ENDPOINTS}/{}", create(&home, &server, &erp.url).await.text("id"));
+    let created = create(&home, &server, &erp.url).await;
+    let path = format!("{ENDPOINTS}/{}", created.text("id"));
     suspend(&home, &server, "ian");
     let body = json!({ "external_id": "withheld" });
     let withheld = server.post(&home.token("cyd"), "/clients", "c", &body).await;
@@ -453,7 +454,10 @@ async fn an_endpoint_gets_no_events_once_its_creator_has_lost_access() {
         server.post(&home.token("new"), &format!("{path}/rotate-secret"), "r", &json!({})).await;
     server.stop().await;
     let server = home.serve_with(ALLOW_LOOPBACK).await;
-    assert_eq!(erp.next_event(&rotated.text("secret")).await["data"], withheld.body);
+    let request = erp.next_request().await;
+    assert_eq!(serde_json::from_slice::<Value>(&request.body).unwrap()["data"], withheld.body);
+    assert!(request.is_signed_with(&rotated.text("secret")));
+    assert!(!request.is_signed_with(&created.text("secret")), "a revoked secret gets no overlap");
     server.stop().await;
 
     let (roles, groups) = ([Role::Viewer].into(), [].into());

@@ -1,0 +1,75 @@
+//! The `blocks` job, when its node contradicts the claim of a reorg.
+
+use super::faults::FaultyLog;
+use super::nodes::{ETHEREUM, EvmNode, client};
+use super::records::initialize;
+use super::transfers::Node;
+use super::{simulate, until};
+use std::sync::Arc;
+use strongroom_commands::{Bus, worker::Worker};
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::attestation::{Attestation, AttestedFact, ChainClaim};
+use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
+use strongroom_domain::policy::Cleared;
+use strongroom_domain::screening::ScreeningCheck;
+use strongroom_domain::{Bytes, Command, UserId, approval_message, fact_content};
+use strongroom_domain_testkit::commands::txid;
+use strongroom_domain_testkit::genesis::rule;
+use strongroom_domain_testkit::names::{key_of, public, sign};
+use uuid::Uuid;
+
+const OBSERVER: UserId = UserId(Uuid::from_u128(0x0b5e));
+
+async fn require_observer(bus: &Bus) {
+    let account = ServiceAccount {
+        id: OBSERVER,
+        key: public(&key_of(OBSERVER.0)),
+        roles: [Role::Observer].into(),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at: bus.now().plus_seconds(86_400),
+    };
+    bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
+    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
+    bus.change_policy(|policy| {
+        policy.rules.push(rule("observed", observed));
+        policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+    })
+    .await;
+}
+
+async fn attest(bus: &Bus, fact: AttestedFact) {
+    let contents = [(fact, bus.read(|state| fact_content(state, fact)).unwrap())].into();
+    let signature = Bytes::default();
+    let mut signed =
+        ServiceAccountSignature { service_account: OBSERVER, at: bus.now(), signature };
+    let message = approval_message::attestation(bus.log_id(), &signed, &contents);
+    signed.signature = sign(&key_of(OBSERVER.0), &message);
+    bus.run(Command::Observe(Attestation { facts: [fact].into(), signed })).await;
+}
+
+/// After a failover, the node may be on the stale fork, which still has the deposit's block.
+#[test]
+fn only_an_attested_reorg_outranks_the_node() {
+    for (is_attested, balance) in [(false, 700), (true, 0)] {
+        simulate(async {
+            let log = FaultyLog::new(&Arc::default());
+            let bus = initialize(&log).await;
+            let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+            let deposit = bus.credit(wallet.deposit(txid(1).to_string(), 700)).await;
+            require_observer(&bus).await;
+            bus.run(Command::RecordClaim(ChainClaim::DepositOrphaned(deposit))).await;
+            if is_attested {
+                attest(&bus, AttestedFact::DepositOrphaned(deposit)).await;
+            }
+            let chain = EvmNode::for_network(ETHEREUM);
+            let node = Node::start(&log, move |request| chain.respond(request)).await;
+            let nodes = client(ETHEREUM, node.address);
+            let mut worker = Worker::new(&bus);
+            node.watch(&nodes, &bus, &mut worker);
+            until(&is_attested, &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+            let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
+            assert_eq!(total.units(), balance);
+        });
+    }
+}

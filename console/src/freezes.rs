@@ -179,9 +179,17 @@ impl PageContext {
         if !self.may("read_freezes") {
             return Vec::new();
         }
+        let is_wanted = |frozen: &FreezeScope| {
+            scopes.iter().any(|scope| match (scope, frozen) {
+                (
+                    FreezeScope::Destination { network, address },
+                    FreezeScope::Destination { network: frozen_network, address: frozen },
+                ) => network == frozen_network && frozen.has_same_spender(address),
+                _ => scope == frozen,
+            })
+        };
         self.state(|state| {
-            let covering =
-                state.freezes.active().filter(|(_, frozen)| scopes.contains(&frozen.scope));
+            let covering = state.freezes.active().filter(|(_, frozen)| is_wanted(&frozen.scope));
             let notices = covering.map(|(id, frozen)| {
                 let (officer, reason) = if frozen.is_from_rollback() {
                     (None, ROLLBACK_WARNING.to_owned())

@@ -173,6 +173,7 @@ impl ApprovedWithdrawal {
             addresses,
             funds,
             rotation: None,
+            successors: [].into(),
             sibling: None,
         };
         let intent = intent(network, third_party(network), PAID.into(), MAX_FEE.into());

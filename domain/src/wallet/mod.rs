@@ -50,6 +50,9 @@ pub struct ActiveWallet {
     pub funds: Funds,
     /// The latest approved key rotation, if the wallet has been rotated.
     pub rotation: Option<RotationApproved>,
+    /// The successors of all of its rotations, each of which may have received funds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub successors: BTreeSet<WalletId>,
     /// Set if this is a sibling wallet.
     pub sibling: Option<Sibling>,
 }
@@ -345,6 +348,7 @@ impl Aggregate for Wallet {
                     addresses: Addresses::default(),
                     funds: Funds::empty(created.network.funds()),
                     rotation: None,
+                    successors: [].into(),
                     sibling: None,
                 });
                 Ok(())
@@ -364,6 +368,7 @@ impl Aggregate for Wallet {
             }
             (Some(active_wallet), WalletEvent::RotationApproved(approved)) => {
                 active_wallet.rotation = Some(approved.clone());
+                active_wallet.successors.insert(approved.rotation.successor);
                 Ok(())
             }
             // No state change: other events in the same log entry move the UTXOs or balances.

@@ -653,6 +653,12 @@ fn no_chain_of_rotations_resets_a_velocity_limit() {
         2,
         Rotation { wallet: NEW_LTC, successor: OTHER_LTC, ..rotation(LTC_WALLET) },
     );
+    // The first wallet's latest successor isn't the one that got its funds.
+    let (wallet, key) = (WalletId(Uuid::from_u128(0xc04)), KeyId(Uuid::from_u128(0xc14)));
+    ledger.generate_key(CeremonyPlan { key, ..frost_plan() }, 0xd4);
+    let network = Network::LITECOIN_REGTEST;
+    ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, user: INITIATOR });
+    rotate(&mut ledger, 3, Rotation { successor: wallet, ..rotation(LTC_WALLET) });
     for (n, amount, state) in [(2, 10_001, "refused"), (3, 10_000, "awaiting_approval")] {
         ledger.run(Command::RequestTransfer {
             intent: Intent { wallet: OTHER_LTC, ..intent(n, LTC_WALLET, amount) },

@@ -70,6 +70,7 @@ fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
         addresses: Addresses::default(),
         funds,
         rotation: None,
+        successors: [].into(),
         sibling: None,
     };
     for (index, address) in addresses {

@@ -13,7 +13,7 @@ use crate::{
     usage::{Tally, Usage, VelocityGroup},
     wallet::Wallet,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// The longest window: 31 days. Raising it requires raising `usage::MAX_LOOKBACK_S`, or sums would be
@@ -246,13 +246,16 @@ fn with_predecessors(
     wallets: &BTreeMap<WalletId, Wallet>,
 ) -> Vec<VelocityGroup> {
     let VelocityGroup::Wallet(heir) = group else { return vec![group] };
-    let successor =
-        |id: &WalletId| Some(wallets.get(id)?.active().ok()?.rotation.as_ref()?.rotation.successor);
-    // Rotations form no cycle, because a successor must not be rotated yet.
-    let predecessors = wallets
-        .keys()
-        .filter(|id| std::iter::successors(successor(id), successor).any(|next| next == heir));
-    predecessors.copied().chain([heir]).map(VelocityGroup::Wallet).collect()
+    let (mut lineage, mut unvisited) = (BTreeSet::from([heir]), vec![heir]);
+    while let Some(next) = unvisited.pop() {
+        for (id, wallet) in wallets {
+            let precedes = wallet.active().is_ok_and(|wallet| wallet.successors.contains(&next));
+            if precedes && lineage.insert(*id) {
+                unvisited.push(*id);
+            }
+        }
+    }
+    lineage.into_iter().map(VelocityGroup::Wallet).collect()
 }
 
 /// Sums the value of earlier transfers, each at the price of its request. Transfers that had no

@@ -334,6 +334,7 @@ impl Timeline<'_> {
             "transfer.signing_deferred" => done("To be signed only on request"),
             "transfer.signing_requested" => done("Signing requested"),
             "transfer.sped_up" => done("Sped up"),
+            "transfer.unfunded" => done("Being canceled because of an overdraft"),
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))

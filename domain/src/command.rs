@@ -270,6 +270,9 @@ pub enum Command {
     /// Switches a transfer that has a transaction to high priority, and requests a fee bump within
     /// its max fee.
     SpeedUpTransfer { transfer: TransferId, user: UserId },
+    /// Records that an overdraft blocks a transfer that has a transaction. The server may then
+    /// cancel it on chain without a quorum.
+    RecordUnfunded { transfer: TransferId },
     /// Records that a signer refused to sign a transaction.
     RecordRefusal { transfer: TransferId, refused: AttemptRefused },
     /// Records a cosigner's partial signature, which the caller has verified.

@@ -109,6 +109,7 @@ impl RequiredPositions {
             | TransferEvent::Approved(_)
             | TransferEvent::MaxFeeRaised(_)
             | TransferEvent::FeeSubsidized(_)
+            | TransferEvent::Unfunded(_)
             | TransferEvent::CancellationApproved(_)
             | TransferEvent::ReturnAuthorized(_)
             | TransferEvent::AttemptAuthorized(_)

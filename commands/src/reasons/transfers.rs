@@ -10,8 +10,7 @@ strongroom_domain::define_reasons! {
         next "Propose to lift the freeze";
     transfer_unfunded(cause: Reason) =
         "{cause}",
-        next "Repay the overdraft, or cancel the transfer. If it is already signed, cancel it on \
-              chain, because other transfers may be queued behind it";
+        next "Repay the overdraft, or cancel the transfer";
     transfer_key_unusable(cause: &Reason) =
         "{cause}",
         next "Propose to release the key, or to rotate the wallet";
@@ -111,6 +110,10 @@ strongroom_domain::define_reasons! {
         "the transaction is stuck, because the node rejects it ({rejection})",
         next "Find out why, or propose to cancel the transfer. If another transaction spent its \
          UTXOs, include that transaction's ID";
+    sweep_rejected_by_node(rejection: &str) =
+        "the node rejects the sweep ({rejection})",
+        next "If a reorg has removed its deposit, do nothing: the sweep is completed or canceled \
+         when the address next receives funds. Otherwise propose to cancel it";
     stuck_behind_mempool_conflict() =
         "the node rejects the latest attempt at any fee, because of other transactions in its \
          mempool",

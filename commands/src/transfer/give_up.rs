@@ -8,9 +8,9 @@ use crate::{
 };
 use futures::future::join_all;
 use strongroom_domain::{
-    ErrorCode, Reason, Refusal, SignerId, TransferId, approval_message,
+    Command, ErrorCode, Reason, Refusal, SignerId, TransferId, approval_message,
     audit::check_member,
-    check_funded, check_request_frozen, check_trusted,
+    can_cancel_unfunded, check_funded, check_request_frozen, check_trusted, needs_cancellation,
     protocol::{SignerRequest, SignerResponse},
     transfer::{Abstention, Attempts, ReturnPurpose, Transfer},
 };
@@ -74,8 +74,9 @@ impl Transfers {
         Err(StepError::Unavailable(reasons::awaiting_abstentions(silent, until, reason)))
     }
 
-    /// Ends an unsigned transfer whose account has become overdrawn. If it waited, its nonce or
-    /// UTXOs would hold up other clients' withdrawals. Returns `None` for any other transfer.
+    /// Ends a transfer that awaits a signature, if its account has become overdrawn. If it waited,
+    /// its nonce or UTXOs would hold up other clients' withdrawals. Returns `None` for any other
+    /// transfer.
     pub(super) async fn end_unfunded(
         &self,
         id: TransferId,
@@ -83,7 +84,11 @@ impl Transfers {
         signing: &mut Signing,
     ) -> Result<Option<Next>, StepError> {
         let Transfer::Signing(attempts) = transfer else { return Ok(None) };
-        if !attempts.complete.is_empty() || attempts.request.is_batch() {
+        if !attempts.complete.is_empty() || signing.may_be_signed {
+            return self.cancel_unfunded(id, attempts).await;
+        }
+        // It is dissolved instead, so that its other members are still paid.
+        if attempts.request.is_batch() {
             return Ok(None);
         }
         match self.bus.read(|state| check_funded(state, &attempts.request, attempts.returns)) {
@@ -93,6 +98,22 @@ impl Transfers {
             // A disputed deposit may only be a node's mistake.
             Ok(()) | Err(_) => Ok(None),
         }
+    }
+
+    /// Starts to cancel a payment that may be signed, if an overdraft blocks its next attempt.
+    /// Returns `None` if none does, or if the transfer is being canceled already.
+    pub(super) async fn cancel_unfunded(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+    ) -> Result<Option<Next>, StepError> {
+        let is_blocked = self.bus.read(|state| {
+            can_cancel_unfunded(state, attempts) && !needs_cancellation(state, attempts)
+        });
+        if !is_blocked {
+            return Ok(None);
+        }
+        self.execute(Command::RecordUnfunded { transfer: id }).await.map(Some)
     }
 
     /// Dissolves an unsigned batch that has a member which signers would refuse, so that the others

@@ -69,6 +69,7 @@ use strongroom_domain::{
     check_funded, check_issuer_freeze, check_request_frozen,
     deposit::BlockRef,
     governance::Role,
+    needs_cancellation,
     screening::{Screening, ScreeningSubject},
     screening_status,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
@@ -363,10 +364,8 @@ impl Transfers {
         }
         // The next attempt of a canceled transfer is a cancellation, whatever the current one is.
         let returns = transfer.attempts().and_then(|attempts| {
-            attempts
-                .cancellation_approved_by
-                .map(|_| ReturnPurpose::Cancellation)
-                .or(attempts.returns)
+            let is_canceled = self.bus.read(|state| needs_cancellation(state, attempts));
+            is_canceled.then_some(ReturnPurpose::Cancellation).or(attempts.returns)
         });
         if let Some(wait) =
             self.frozen_or_unfunded(request, returns).or_else(|| self.uncleared(request, returns))

@@ -141,7 +141,7 @@ impl Transfers {
         returns: Option<ReturnPurpose>,
     ) -> Result<Next, StepError> {
         if let Some(wait) = self.frozen_or_unfunded(&attempts.request, returns) {
-            return Ok(Next::Wait(wait));
+            return Ok(self.cancel_unfunded(id, attempts).await?.unwrap_or(Next::Wait(wait)));
         }
         let cancels = returns == Some(ReturnPurpose::Cancellation);
         // A cancellation pays the wallet's change address. Internal transfers need none, so a

@@ -95,9 +95,13 @@ impl Transfers {
                 reasons::own_node_payment_undeliverable().with_diagnostic(&rejection.message);
             return Ok(self.alert(reason, Role::Initiator));
         }
-        let reason = reasons::stuck_rejected_by_node(rejection_name(rejection.reason))
-            .with_diagnostic(&rejection.message);
-        Ok(self.alert(reason, Role::Initiator))
+        let name = rejection_name(rejection.reason);
+        let reason = if attempts.request.is_sweep() {
+            reasons::sweep_rejected_by_node(name)
+        } else {
+            reasons::stuck_rejected_by_node(name)
+        };
+        Ok(self.alert(reason.with_diagnostic(&rejection.message), Role::Initiator))
     }
 
     /// Returns an alert if a confirmed transaction unknown to the log has used the transfer's

@@ -235,8 +235,8 @@ fn check_granted_call(
     check_member(state, call, now, valid_at)
 }
 
-/// Checks that the payment may be canceled. That needs a quorum's approval only if the log contains
-/// a signed payment.
+/// Checks that the payment may be canceled. That needs a quorum's approval unless
+/// [`Attempts::can_be_canceled`].
 fn check_cancellation(
     state: &State,
     attempts: &Attempts,

@@ -284,7 +284,7 @@ fn copy_to_member(
             let transaction = signed.transaction.clone();
             event_of(id, AttemptSigned { raw: Bytes::default(), transaction, ..*signed })
         }
-        E::AttemptBroadcast(_) | E::CancellationApproved(_) | E::Finalized(_) => {
+        E::AttemptBroadcast(_) | E::Unfunded(_) | E::CancellationApproved(_) | E::Finalized(_) => {
             event_of(id, event.clone())
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })

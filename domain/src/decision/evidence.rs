@@ -167,6 +167,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::AuthorizeReturn { .. }
         | C::SubsidizeFee { .. }
         | C::SpeedUpTransfer { .. }
+        | C::RecordUnfunded { .. }
         | C::RecordRefusal { .. }
         | C::RecordPartial { .. }
         | C::RecordSigned { .. }

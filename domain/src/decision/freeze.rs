@@ -76,7 +76,7 @@ pub fn check_request(
     // Lifting the freeze first would release the other transfers of that client or destination.
     let attempts = state.transfer(request.intent.transfer).attempts();
     if returns == Some(ReturnPurpose::Cancellation)
-        && attempts.is_some_and(Attempts::is_cancellation_approved)
+        && attempts.is_some_and(Attempts::is_cancellation_decided)
     {
         return state.freezes.check_wallet(request.intent.wallet);
     }

@@ -69,7 +69,7 @@ pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
 };
-pub use overdrafts::check_funded;
+pub use overdrafts::{can_cancel_unfunded, check_funded};
 pub use own_node::node_headroom;
 pub use proposal::{
     can_vote, check_still_approved, counted_voters, is_void as is_proposal_void, proposal_context,
@@ -332,6 +332,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::SubsidizeFee { transfer, total } => subsidy::subsidize(state, transfer, total, now),
         C::SpeedUpTransfer { transfer, user } => stuck::speed_up(state, transfer, user),
+        C::RecordUnfunded { transfer } => overdrafts::record_unfunded(state, transfer),
         C::ConfirmCancellation { transfer, canceled_on_chain, change } => {
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }

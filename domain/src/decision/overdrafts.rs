@@ -9,11 +9,12 @@
 
 use super::{DecisionResult, Events, calls, decide_on};
 use crate::{
-    AccountId, Aggregate as _, Amount, ErrorCode, Event, Refusal, State, Stream, account,
+    AccountId, Aggregate as _, Amount, ErrorCode, Event, Refusal, State, Stream, TransferId,
+    account,
     attestation::ChainClaim,
     deposit::Deposit,
     reasons,
-    transfer::{ReturnPurpose, TransferRequest},
+    transfer::{self, Attempts, ReturnPurpose, TransferRequest},
 };
 use std::collections::BTreeMap;
 
@@ -43,6 +44,24 @@ pub fn check_funded(
         return Ok(());
     }
     request.held()?.keys().try_for_each(|asset| check_account(state, request.intent.payer(*asset)))
+}
+
+/// Returns whether an overdraft lets the server cancel the transfer. A disputed deposit doesn't,
+/// because it may only be a node's mistake. A batch that a reorg has reverted is left to a quorum,
+/// because its other members were already reported as paid.
+pub fn can_cancel_unfunded(state: &State, attempts: &Attempts) -> bool {
+    let funded = check_funded(state, &attempts.request, None);
+    funded.is_err_and(|refusal| refusal.code == ErrorCode::AccountOverdraft)
+        && !(attempts.request.is_batch() && attempts.undone.is_some())
+}
+
+/// Marks a transfer for cancellation. The mark outlasts the overdraft, so that a cancellation that
+/// has begun can always be completed.
+pub(super) fn record_unfunded(state: &State, id: TransferId) -> DecisionResult {
+    if !state.transfer(id).attempts().is_some_and(|attempts| can_cancel_unfunded(state, attempts)) {
+        return ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum());
+    }
+    state.decide_transfer(id, transfer::Command::RecordUnfunded)
 }
 
 fn check_account(state: &State, id: AccountId) -> Result<(), Refusal> {

@@ -73,9 +73,9 @@ pub fn can_subsidize(state: &State, attempts: &Attempts) -> bool {
         || (needs_cancellation(state, attempts) && has_cancellations(intent.network().funds()))
 }
 
-/// Returns whether a transfer must be canceled: a quorum has approved that, or it is a sweep whose
-/// deposit a reorg has removed, and which now blocks a smaller balance. While the address is empty,
-/// the sweep blocks nothing, and the deposit may return.
+/// Returns whether a transfer must be canceled: a quorum has approved that, it is unfunded, or it
+/// is a sweep whose deposit a reorg has removed, and which now blocks a smaller balance. While the
+/// address is empty, the sweep blocks nothing, and the deposit may return.
 pub fn needs_cancellation(state: &State, attempts: &Attempts) -> bool {
     let request = &attempts.request;
     let is_short = || {
@@ -85,7 +85,7 @@ pub fn needs_cancellation(state: &State, attempts: &Attempts) -> bool {
             funds.map(|funds| funds.at(request.sender()).balance_in(request.intent.asset));
         balance.is_ok_and(|balance| !balance.amount.is_zero() && balance.amount < balance.held())
     };
-    attempts.is_cancellation_approved() || (request.is_sweep() && is_short())
+    attempts.is_cancellation_decided() || (request.is_sweep() && is_short())
 }
 
 /// Returns whether a transaction can cancel a payment. Elsewhere, payments just expire.

@@ -81,8 +81,8 @@ crate::define_reasons! {
         "the new max fee must be higher than the current {current}";
 
     subsidy_not_needed() =
-        "the gas station subsidizes a transfer only if it blocks later nonces, or if a quorum \
-         approved its cancellation";
+        "the gas station subsidizes a transfer only if it blocks later nonces, or if it must be \
+         canceled";
     subsidy_above_cap(cap: AssetAmount) =
         "the gas station contributes at most {cap} to one transfer",
         next "Propose a higher `max_fee` for the gas station";

@@ -13,7 +13,7 @@
 use super::{
     AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, AttemptsExpired,
     CanceledOnChain, Command, Confirmed, Failed, MaxFeeRaised, PartiallySigned, ReturnAuthorized,
-    ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
+    ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest, Unfunded,
 };
 use crate::{
     Amount, Bytes, ErrorCode, Intent, Priority, ProposalId, Refusal, Txid, deposit::BlockRef,
@@ -54,6 +54,9 @@ pub struct Attempts {
     /// The attempt whose fee a user last asked to bump.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sped_up: Option<u32>,
+    /// Whether the transfer is being canceled because of an overdraft.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfunded: bool,
 }
 
 /// A fully signed transaction, which may confirm.
@@ -85,6 +88,7 @@ impl Attempts {
             cancellation_approved_by: None,
             undone: None,
             sped_up: None,
+            is_unfunded: false,
         }
     }
 
@@ -180,11 +184,19 @@ impl Attempts {
         self.cancellation_approved_by.is_some()
     }
 
-    /// Returns whether the transfer can be canceled without a quorum, because the log has no signed
-    /// payment, or because it is a sweep, which no quorum approved either. A cancellation pays no
+    /// Returns whether the log says that the transfer is being canceled, by a quorum or because of
+    /// an overdraft.
+    pub const fn is_cancellation_decided(&self) -> bool {
+        self.is_cancellation_approved() || self.is_unfunded
+    }
+
+    /// Returns whether the transfer can be canceled without a quorum: it is unfunded, or a sweep,
+    /// which no quorum approved either, or the log has no signed payment. A cancellation pays no
     /// third party, and stays within the fee limit.
     pub fn can_be_canceled(&self) -> bool {
-        self.request.is_sweep() || self.complete.values().all(|signed| signed.returns.is_some())
+        self.is_unfunded
+            || self.request.is_sweep()
+            || self.complete.values().all(|signed| signed.returns.is_some())
     }
 
     /// Returns whether abstentions (signers' promises never to sign a payment) can end the
@@ -215,6 +227,7 @@ impl Attempts {
                 self.check_replaceable()?;
                 Ok(if self.is_bump_requested() { Vec::new() } else { vec![sped_up.into()] })
             }
+            (_, C::RecordUnfunded) if !self.is_unfunded => Ok(vec![Unfunded {}.into()]),
             (_, C::ApproveCancellation(approved)) => Ok(vec![approved.into()]),
             (_, C::RaiseMaxFee(raised)) => {
                 self.check_payable()?;
@@ -234,9 +247,8 @@ impl Attempts {
             }
             // After a crash, the server may broadcast again, and a cosigner's signature may arrive
             // late.
-            (Transfer::Broadcast(_), C::RecordBroadcast { .. }) | (_, C::RecordPartial(_)) => {
-                Ok(Vec::new())
-            }
+            (Transfer::Broadcast(_), C::RecordBroadcast { .. })
+            | (_, C::RecordPartial(_) | C::RecordUnfunded) => Ok(Vec::new()),
             (_, C::RecordFound(attempt)) => self.accept_found(attempt),
             // Nothing can be on chain if no attempt was signed.
             (_, C::Confirm(_) | C::ConfirmCancellation(_) | C::FailOnChain { .. })

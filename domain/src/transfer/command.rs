@@ -53,6 +53,8 @@ pub enum Command {
     SubsidizeFee(FeeSubsidized),
     /// Switches to high priority. The caller has checked the user's role.
     SpeedUp(SpedUp),
+    /// Marks the transfer for cancellation. The caller has checked that an overdraft blocks it.
+    RecordUnfunded,
     /// Applies a higher max fee that the quorum approved.
     RaiseMaxFee(MaxFeeRaised),
     /// Records that the quorum approved an on-chain cancellation.

@@ -38,10 +38,10 @@ impl ConfirmedTransfer {
     }
 
     /// Returns the attempts to resume after a reorg. Any signed one can confirm again. An earlier
-    /// approval of a cancellation is discarded, so a quorum must approve it again.
+    /// decision to cancel is discarded, because the payment has since been reported as confirmed.
     pub(super) fn attempts_to_resume(self, reverted: &Reverted) -> Attempts {
         let undone = Some(reverted.block.clone());
-        Attempts { undone, cancellation_approved_by: None, ..self.attempts }
+        Attempts { undone, cancellation_approved_by: None, is_unfunded: false, ..self.attempts }
     }
 }
 

@@ -208,6 +208,9 @@ events! {
         pub user: UserId,
     }
 
+    /// An overdraft blocks the payment's next attempt, so the server cancels it on chain.
+    pub struct Unfunded = "transfer.unfunded" {}
+
     /// A quorum approved canceling the payment on chain.
     pub struct CancellationApproved = "transfer.cancellation_approved" {
         /// The proposal that approved the cancellation.

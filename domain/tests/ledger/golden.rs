@@ -167,6 +167,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         crate::subsidies::subsidized(false),
         crate::orders::signed_on_request(),
         crate::stuck::sped_up(),
+        crate::overdrafts::unfunded(ETH_WALLET),
         crate::siblings::mirrored(),
         crate::batches::everything(),
         crate::bulk_approval::approved(),

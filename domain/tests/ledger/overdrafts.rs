@@ -1,11 +1,19 @@
 //! Tests that a client whose deposit a reorg has removed isn't paid with other clients' funds.
 
-use crate::{commands::*, ledger::*, names::*, stuck};
-use strongroom_domain::{Amount, Command, ErrorCode, Spends, WalletId, transfer::ReturnPurpose};
+use crate::{commands::*, genesis, ledger::*, names::*, stuck};
+use strongroom_domain::{
+    Amount, Command, ErrorCode, FreezeId, Spends, WalletId,
+    freeze::{self, FreezeScope},
+    governance::Role,
+    transfer::ReturnPurpose,
+};
+use uuid::Uuid;
 
 /// Returns a ledger in which withdrawals 1 and 2 await approval, and lock 1,500,000 of 1,800,000.
 fn with_open_withdrawals(wallet: WalletId) -> TestLedger {
-    let mut ledger = TestLedger::funded();
+    let mut config = genesis::governance();
+    config.users.push(genesis::user(OLA, &[Role::Officer], &[]));
+    let mut ledger = TestLedger::new(config).create_wallets().fund();
     for (n, amount) in [(1, 499_000), (2, 999_000)] {
         ledger.run(ledger.request(n, wallet, amount));
     }
@@ -73,4 +81,46 @@ fn a_released_hold_repays_the_overdraft() {
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.run(ledger.attempt(1, 1));
     assert_eq!(ledger.authorized(1, 1), Ok(()));
+}
+
+/// Returns a ledger in which the signed withdrawal 1 is marked for cancellation.
+pub(crate) fn unfunded(wallet: WalletId) -> TestLedger {
+    let mut ledger = with_open_withdrawals(wallet);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.run(stuck::pay(&ledger, 1, 1, 500));
+    ledger.run(stuck::sign(1, 1));
+    let record = Command::RecordUnfunded { transfer: transfer(1) };
+    ledger.refused(record.clone(), ErrorCode::TransferState);
+    reorg(&mut ledger, wallet);
+    ledger.refused(stuck::pay(&ledger, 1, 2, 900), ErrorCode::AccountOverdraft);
+    ledger.run(record.clone());
+    assert_eq!(ledger.execute(record), Ok(vec![]));
+    ledger
+}
+
+#[test]
+fn a_signed_payment_is_canceled_without_a_quorum_even_if_the_deposit_then_returns() {
+    for wallet in [LTC_WALLET, ETH_WALLET] {
+        let mut ledger = unfunded(wallet);
+        let (freeze, scope) = (FreezeId(Uuid::from_u128(1)), FreezeScope::Client(CLIENT));
+        let reason = "double spend".to_owned();
+        ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
+        ledger.run(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900));
+        assert_eq!(ledger.authorized(1, 2), Ok(()));
+        ledger.deposit(wallet, 3, 600_000);
+        assert_eq!(ledger.authorized(1, 2), Ok(()));
+    }
+}
+
+#[test]
+fn a_payment_that_wins_against_its_cancellation_is_not_canceled_after_a_reorg() {
+    let mut ledger = unfunded(ETH_WALLET);
+    let mut confirm = stuck::confirm_attempt(1, 1, None, 500, Vec::new());
+    let Command::ConfirmTransfer { confirmed, .. } = &mut confirm else { unreachable!() };
+    confirmed.paid = Amount::new(499_000);
+    ledger.run(confirm);
+    ledger.deposit(ETH_WALLET, 3, 600_000);
+    ledger.run(stuck::undo(1));
+    let cancel = stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+    ledger.refused(cancel, ErrorCode::TransferState);
 }

@@ -372,6 +372,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::Finalized(_) => set(json!({ "finalized_at": logged.time })),
         // These don't change the state. The outcome of a cancellation is decided on chain.
         E::CancellationApproved(_)
+        | E::Unfunded(_)
         | E::AttemptRefused(_)
         | E::AttemptFound(_)
         | E::PartiallySigned(_) => Ok(()),

@@ -198,6 +198,7 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.return_authorized",
     "transfer.max_fee_raised",
     "transfer.sped_up",
+    "transfer.unfunded",
     "transfer.blocked",
     "transfer.signing_deferred",
     "transfer.signing_requested",

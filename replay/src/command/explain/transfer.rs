@@ -226,6 +226,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::SpedUp(_)
         | TransferEvent::SigningRequested(_)
         | TransferEvent::FeeSubsidized(_)
+        | TransferEvent::Unfunded(_)
         | TransferEvent::CancellationApproved(_)
         | TransferEvent::AttemptRefused(_)
         | TransferEvent::PartiallySigned(_)

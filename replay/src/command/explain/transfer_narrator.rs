@@ -101,6 +101,7 @@ impl TransferNarrator<'_> {
             TransferEvent::SpedUp(sped_up) => {
                 format!("{} sped it up, within its max fee.", self.narrator.user(sped_up.user))
             }
+            TransferEvent::Unfunded(_) => "An overdraft blocks it, so it is being canceled.".into(),
             TransferEvent::CancellationApproved(approved) => format!(
                 "Its quorum wants the transfer canceled on the blockchain: proposal {}.",
                 approved.proposal

@@ -47,6 +47,34 @@ fn an_overdrawn_withdrawal_frees_its_nonce_without_paying() {
 }
 
 #[test]
+fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
+    let network = Network::ETHEREUM_DEV;
+    let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
+    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let mut unbacked = payments[0].clone();
+    let backed = desk.available(&unbacked.custody.account);
+    // The wallet can still pay after the reorg, but the account can't cover the max fee.
+    unbacked.amount = backed - unbacked.max_fee / 2;
+    strongroom.deposit(&unbacked.custody, backed);
+    let transfer = desk.start_withdrawal(&unbacked);
+    let payment = format!("0x{}", text(&desk.await_attempt(&transfer, 1, "broadcast_at"), "txid"));
+    strongroom.server.signal("STOP");
+    node.must("anvil_dropTransaction", json!([payment]));
+    node.reorg(CONFIRMED_DEPTH);
+    node.mine(1);
+    strongroom.server.signal("CONT");
+    desk.await_alert("client_owes_overdraft");
+
+    node.must("anvil_setNextBlockBaseFeePerGas", json!([format!("{:#x}", 20 * GWEI)]));
+    assert_eq!(desk.await_attempt(&transfer, 2, "broadcast_at")["purpose"], "cancellation");
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
+    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
+    desk.await_available(&unbacked.custody.account, backed - fee_paid(&story));
+    strongroom.withdraw(&payments[1]);
+    strongroom.audit();
+}
+
+#[test]
 fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);

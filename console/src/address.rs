@@ -45,6 +45,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose_release_key",
             "propose_release_signer",
             "propose_rotate",
+            "propose_signers",
             "change_key",
             "quarantine_key",
             "record_backup",

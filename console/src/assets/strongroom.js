@@ -367,14 +367,23 @@ function showSecret(form, title, secret) {
   form.closest("dialog").addEventListener("close", () => location.reload());
 }
 
+/// Converts a signer's enrollment file, or an air-gapped signer's bare enrollment, to a proposal.
+function signerEnrollment(file) {
+  const { signer: id, name: label, identity_key, witness_key, running } = (file?.signer?.signer ? file.signer : file) ?? {};
+  if (!id || !label || !identity_key) throw new Error("This isn’t a signer’s enrollment file, so nothing was sent. Choose the file that the command wrote.");
+  return { enroll: { id, label, identity_key, witness_key, running } };
+}
+
 /// Parses the JSON file that the user has chosen. The parser's error could quote the file, which may
 /// be a secret that was chosen by mistake.
 async function uploaded(field) {
+  let file;
   try {
-    return JSON.parse(await field.files[0].text());
+    file = JSON.parse(await field.files[0].text());
   } catch {
     throw new Error("This isn’t a JSON file, so nothing was sent. Choose the file that the command wrote.");
   }
+  return field.dataset.upload === "enrollment" ? signerEnrollment(file) : file;
 }
 
 /// Submits forms to the API, directly or as proposals. `docs/internals/add-a-page.md` describes their

@@ -26,6 +26,7 @@ const MAX_BYTES: usize = 12_000;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum PolicyPart {
     Network(Network),
+    GasStation(Network),
     Token(Asset),
     Destination(Network, Address),
     Rule(Label),
@@ -35,6 +36,7 @@ impl fmt::Display for PolicyPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Network(network) => write!(f, "network:{network}"),
+            Self::GasStation(network) => write!(f, "gas_station:{network}"),
             Self::Token(asset) => write!(f, "token:{asset}"),
             Self::Destination(network, address) => write!(f, "destination:{network}:{address}"),
             Self::Rule(id) => write!(f, "rule:{id}"),
@@ -48,6 +50,7 @@ impl FromStr for PolicyPart {
     fn from_str(text: &str) -> Result<Self, ApiError> {
         let part = text.split_once(':').and_then(|(kind, key)| match kind {
             "network" => key.parse().ok().map(Self::Network),
+            "gas_station" => key.parse().ok().map(Self::GasStation),
             "token" => key.parse().ok().map(Self::Token),
             "destination" => {
                 let (network, address) = key.split_once(':')?;
@@ -82,6 +85,7 @@ impl PolicyPart {
     pub(super) fn read(&self, policy: &Policy) -> Value {
         match self {
             Self::Network(network) => json!(policy.confirmations.get(network)),
+            Self::GasStation(network) => json!(policy.gas_station.get(network)),
             Self::Token(asset) => json!(policy.tokens.0.get(asset)),
             Self::Destination(network, address) => {
                 json!(find_destination(policy, *network, address))
@@ -104,6 +108,9 @@ impl PolicyPart {
         let written = match self {
             Self::Network(network) => {
                 from_value(content).map(|new| set(&mut policy.confirmations, *network, new))
+            }
+            Self::GasStation(network) => {
+                from_value(content).map(|new| set(&mut policy.gas_station, *network, new))
             }
             Self::Token(asset) => {
                 from_value(content).map(|new| set(&mut policy.tokens.0, *asset, new))
@@ -189,6 +196,8 @@ impl<'a> Draft<'a> {
         let (old, new) = (self.in_force, &self.policy);
         let networks = differing(old.confirmations.iter(), new.confirmations.iter());
         let destinations = differing(old.destinations.iter(), new.destinations.iter());
+        let stations = old.gas_station.keys().chain(new.gas_station.keys());
+        let stations = stations.filter(|own| old.gas_station.get(own) != new.gas_station.get(own));
         let tokens = old.tokens.0.keys().chain(new.tokens.0.keys());
         let tokens = tokens.filter(|asset| old.tokens.0.get(asset) != new.tokens.0.get(asset));
         let rules = old.rules.iter().chain(&new.rules).map(|rule| &rule.id);
@@ -197,6 +206,7 @@ impl<'a> Draft<'a> {
             |own: &Destination| PolicyPart::Destination(own.network, own.address.clone());
         let mut parts: BTreeSet<_> = destinations.into_iter().map(destination).collect();
         parts.extend(networks.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
+        parts.extend(stations.copied().map(PolicyPart::GasStation));
         parts.extend(tokens.copied().map(PolicyPart::Token));
         parts.extend(rules.cloned().map(PolicyPart::Rule));
         parts

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use strongroom_api::failure::ApiError;
-use strongroom_chains::{parse_address, parse_token};
+use strongroom_chains::{canonicalize, parse_address, parse_token};
 use strongroom_domain::{
     Address, Asset, Network, Token, TokenId,
+    call::Function,
     policy::{Destination, Label, Policy, format_amount},
 };
 
@@ -59,7 +60,44 @@ pub(super) fn destination_fields(values: &FormValues, policy: &Policy) -> Vec<Ma
         let hint = "Some rules apply only to the addresses that they name.";
         fields.push(field("Rules", &[values.select("rules", "Rules", choices)], hint));
     }
+    if policy.confirmations.keys().any(|network| network.has_calls()) {
+        fields.push(functions_field(values));
+    }
     fields
+}
+
+fn functions_field(values: &FormValues) -> Markup {
+    let hint = "One per line, such as deposit(uint256 {amount in usdc}, address {wallet}). An address \
+                with functions can only be called. Without any, it receives plain withdrawals.";
+    values.lines_field("functions", "Contract functions", hint)
+}
+
+fn parse_functions(values: &FormValues) -> Result<Vec<Function>, ApiError> {
+    let lines = values.get("functions").lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.map(|line| line.parse().map_err(invalid)).collect()
+}
+
+pub(super) fn function_values(destination: &Destination) -> FormValues {
+    let lines: Vec<_> = destination.calls.iter().map(ToString::to_string).collect();
+    FormValues(vec![("functions".to_owned(), lines.join("\n"))])
+}
+
+/// Renders the form for an existing destination, of which only the functions can change.
+pub(super) fn function_fields(values: &FormValues, destination: &Destination) -> Vec<Markup> {
+    let Destination { network, address, label, .. } = destination;
+    let about = format!("“{label}”: {address} on {}.", network_name(*network));
+    vec![note(&about), functions_field(values)]
+}
+
+pub(super) fn save_functions(
+    values: &FormValues,
+    policy: &mut Policy,
+    edited: &Destination,
+) -> Result<(), ApiError> {
+    for destination in policy.destinations.iter_mut().filter(|own| *own == edited) {
+        destination.calls = parse_functions(values)?;
+    }
+    Ok(canonicalize(policy)?)
 }
 
 /// Adds the destination, also to the rules that name the one that it is modeled on.
@@ -86,8 +124,13 @@ pub(super) fn add_destination(values: &FormValues, policy: &mut Policy) -> Resul
             scope.destinations.insert(label.clone());
         }
     }
-    policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
-    Ok(())
+    policy.destinations.push(Destination {
+        network,
+        address,
+        label,
+        calls: parse_functions(values)?,
+    });
+    Ok(canonicalize(policy)?)
 }
 
 pub(super) fn token_values(token: &Token) -> FormValues {

@@ -183,6 +183,13 @@ impl FormValues {
         field(label, &[self.input(name, label, "")], hint)
     }
 
+    /// Renders a text field with several lines.
+    pub(super) fn lines_field(&self, name: &str, label: &str, hint: &str) -> Markup {
+        // Browsers submit line breaks as CRLF, and the escaper replaces a carriage return.
+        let value = &self.get(name).replace("\r\n", "\n");
+        field(label, &[markup(&TextArea { name, label, value })], hint)
+    }
+
     pub(super) fn select_field(&self, name: &str, label: &str, choices: Vec<Choice>) -> Markup {
         field(label, &[self.select(name, label, choices)], "")
     }
@@ -243,6 +250,17 @@ struct Note<'a> {
 struct RefreshButton<'a> {
     name: &'a str,
     text: &'a str,
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<textarea name="{{ name }}" aria-label="{{ label }}" rows="4" spellcheck="false">{{ value }}</textarea>"#
+)]
+struct TextArea<'a> {
+    name: &'a str,
+    label: &'a str,
+    value: &'a str,
 }
 
 /// A text field, with optional suggestions.

@@ -12,6 +12,7 @@ mod backtest;
 mod draft;
 mod entries;
 mod form;
+mod gas_station;
 mod review;
 mod rule;
 mod rule_fields;
@@ -24,7 +25,11 @@ use strongroom_api::{
     failure::ApiError,
     rest::{Problem, encoded},
 };
-use strongroom_domain::{Asset, Network, governance::ActiveGovernance, policy::Policy};
+use strongroom_domain::{
+    Asset, Network,
+    governance::ActiveGovernance,
+    policy::{Destination, Policy},
+};
 
 use crate::{
     escape::Markup,
@@ -34,7 +39,7 @@ use crate::{
     policy_text::differences,
     rule_summary::time_span,
 };
-use draft::{Draft, PolicyPart, find_rule};
+use draft::{Draft, PolicyPart, find_destination, find_rule};
 use form::{FormValues, invalid};
 use review::{ChangeLine, DraftWarning};
 use rule_fields::RuleChoices;
@@ -51,10 +56,12 @@ enum FormKind {
     Destination,
     Token,
     Network,
+    GasStation(Network),
 }
 
 impl FormKind {
-    const ALL: [Self; 4] = [Self::Rule, Self::Destination, Self::Token, Self::Network];
+    /// The kinds that `add` opens. A gas station belongs to a network, so `edit` also adds one.
+    const ADDABLE: [Self; 4] = [Self::Rule, Self::Destination, Self::Token, Self::Network];
 
     /// Returns the value of the parameter `add`.
     const fn id(self) -> &'static str {
@@ -63,11 +70,20 @@ impl FormKind {
             Self::Destination => "destination",
             Self::Token => "token",
             Self::Network => "network",
+            Self::GasStation(_) => "gas_station",
         }
     }
 
     const fn noun(self) -> &'static str {
-        if matches!(self, Self::Destination) { "address" } else { self.id() }
+        match self {
+            Self::Destination => "address",
+            Self::GasStation(_) => "gas station",
+            Self::Rule | Self::Token | Self::Network => self.id(),
+        }
+    }
+
+    const fn is_removable(self) -> bool {
+        matches!(self, Self::Rule | Self::GasStation(_))
     }
 }
 
@@ -82,13 +98,14 @@ struct EditorForm {
 
 impl EditorForm {
     fn blank(kind: FormKind) -> Self {
+        let kind = if FormKind::ADDABLE.contains(&kind) { kind } else { FormKind::Rule };
         Self { kind, edited: None, values: FormValues::default(), error: None }
     }
 
     /// Opens the form that the URL names, with the submitted values or else those of the edited part.
     fn open(query: FormValues, policy: &Policy) -> Result<Self, ApiError> {
         if query.get("edit").is_empty() {
-            let kind = FormKind::ALL.into_iter().find(|kind| kind.id() == query.get("add"));
+            let kind = FormKind::ADDABLE.into_iter().find(|kind| kind.id() == query.get("add"));
             return Ok(Self { values: query, ..Self::blank(kind.unwrap_or(FormKind::Rule)) });
         }
         let part: PolicyPart = query.get("edit").parse()?;
@@ -114,6 +131,11 @@ impl EditorForm {
         if let Some(PolicyPart::Network(network)) = self.edited { Some(network) } else { None }
     }
 
+    fn edited_destination<'a>(&self, policy: &'a Policy) -> Option<&'a Destination> {
+        let Some(PolicyPart::Destination(network, address)) = &self.edited else { return None };
+        find_destination(policy, *network, address)
+    }
+
     /// Applies the form to the draft.
     fn save(&self, governance: &ActiveGovernance, draft: &mut Draft<'_>) -> Result<(), ApiError> {
         let mut next = draft.policy.clone();
@@ -129,7 +151,11 @@ impl EditorForm {
                 }
                 self.edited.as_ref().unwrap_or(&part).write(&mut next, json!(rule))?;
             }
-            FormKind::Destination => entries::add_destination(&self.values, &mut next)?,
+            FormKind::Destination => match self.edited_destination(&draft.policy) {
+                Some(edited) => entries::save_functions(&self.values, &mut next, edited)?,
+                None => entries::add_destination(&self.values, &mut next)?,
+            },
+            FormKind::GasStation(network) => gas_station::save(&self.values, &mut next, network)?,
             FormKind::Token => entries::save_token(&self.values, &mut next, self.edited_token())?,
             FormKind::Network => {
                 entries::save_network(&self.values, &mut next, self.edited_network())?;
@@ -164,7 +190,11 @@ fn current_values(part: &PolicyPart, policy: &Policy) -> Result<(FormKind, FormV
         PolicyPart::Network(network) => policy.confirmations.get(network).map(|blocks| {
             (FormKind::Network, FormValues(vec![("confirmations".to_owned(), blocks.to_string())]))
         }),
-        PolicyPart::Destination(..) => None,
+        PolicyPart::GasStation(network) => {
+            Some((FormKind::GasStation(*network), gas_station::values(policy, *network)?))
+        }
+        PolicyPart::Destination(network, address) => find_destination(policy, *network, address)
+            .map(|listed| (FormKind::Destination, entries::function_values(listed))),
     };
     current
         .ok_or_else(|| invalid(format!("the draft has no {} to edit", review::title(policy, part))))
@@ -313,7 +343,13 @@ async fn fields(
         FormKind::Rule => {
             RuleChoices::read(context, governance, policy, values).await?.render(context, values)
         }
-        FormKind::Destination => joined(&entries::destination_fields(values, policy)),
+        FormKind::Destination => joined(&match form.edited_destination(policy) {
+            Some(edited) => entries::function_fields(values, edited),
+            None => entries::destination_fields(values, policy),
+        }),
+        FormKind::GasStation(network) => {
+            joined(&gas_station::fields(context, values, network).await?)
+        }
         FormKind::Token => joined(&entries::token_fields(values, policy, form.edited_token())),
         FormKind::Network => {
             joined(&entries::network_fields(values, policy, form.edited_network()))

@@ -8,6 +8,7 @@ use strongroom_domain::{
 
 use super::{
     draft::{Draft, PolicyPart, find_destination, find_rule},
+    gas_station,
     rule_fields::kind_name,
 };
 use crate::{
@@ -44,8 +45,10 @@ impl ChangeLine {
         }
     }
 
-    pub(super) const fn is_editable(&self) -> bool {
-        self.after.is_some() && !matches!(self.part, PolicyPart::Destination(..))
+    pub(super) fn is_editable(&self) -> bool {
+        let is_fixed = matches!(&self.part, PolicyPart::Destination(network, address)
+            if !network.has_calls() || address.is_any());
+        self.after.is_some() && !is_fixed
     }
 }
 
@@ -53,6 +56,7 @@ impl ChangeLine {
 pub(super) fn title(policy: &Policy, part: &PolicyPart) -> String {
     match part {
         PolicyPart::Network(network) => network_name(*network),
+        PolicyPart::GasStation(network) => format!("Gas station on {}", network_name(*network)),
         PolicyPart::Token(asset) => asset_name(*asset),
         PolicyPart::Destination(network, address) => find_destination(policy, *network, address)
             .map_or_else(|| address.to_string(), |listed| listed.label.to_string()),
@@ -65,6 +69,7 @@ fn describe(context: &PageContext, policy: &Policy, part: &PolicyPart) -> Option
         PolicyPart::Network(network) => {
             format!("Confirmed after {} blocks", policy.confirmations.get(network)?)
         }
+        PolicyPart::GasStation(network) => gas_station::describe(context, policy, *network)?,
         PolicyPart::Token(asset) => {
             let token = policy.tokens.0.get(asset)?;
             let min_sweep = amount_text(&policy.tokens, token.min_sweep, *asset);
@@ -169,6 +174,9 @@ fn entry_warning(Draft { in_force, policy, .. }: &Draft<'_>, part: &PolicyPart) 
         PolicyPart::Network(network) if !in_force.confirmations.contains_key(network) => {
             network.preview_warning()
         }
-        PolicyPart::Network(_) | PolicyPart::Token(_) | PolicyPart::Rule(_) => None,
+        PolicyPart::Network(_)
+        | PolicyPart::GasStation(_)
+        | PolicyPart::Token(_)
+        | PolicyPart::Rule(_) => None,
     }
 }

@@ -112,11 +112,7 @@ fn about(context: &PageContext, row: &Row, object: &str, id: &str) -> String {
     let details = Row::from_json(row.get("details"));
     if !row.text("user").is_empty() {
         let name = context.name(row.text("user"));
-        let list = |title, column| {
-            let items = details.texts(column).join(", ").replace('_', " ");
-            if items.is_empty() { items } else { format!(" · {title}: {items}") }
-        };
-        return name + &list("roles", "roles") + &list("groups", "groups");
+        return name + &rights(&details, "roles") + &rights(&details, "groups");
     }
     if let Ok(kind) = details.read::<DiscrepancyKind>("kind") {
         return reconciliation::summary(context, &kind);
@@ -131,6 +127,22 @@ fn about(context: &PageContext, row: &Row, object: &str, id: &str) -> String {
         "signer" => context.actor(&format!("signer:{id}")),
         "key" => id.parse().map(|key| key_name(context, key)).unwrap_or_default(),
         _ => String::new(),
+    }
+}
+
+/// Lists the `roles` or `groups` that an event grants, and the previous ones if they differ.
+fn rights(details: &Row, name: &str) -> String {
+    let list = |column: &str| match details.texts(column).as_slice() {
+        [] => "none".to_owned(),
+        items => items.join(", ").replace('_', " "),
+    };
+    let previous = format!("previous_{name}");
+    if !details.get(&previous).is_null() && details.get(&previous) != details.get(name) {
+        format!(" · {name}: {} (previously {})", list(name), list(&previous))
+    } else if details.texts(name).is_empty() {
+        String::new()
+    } else {
+        format!(" · {name}: {}", list(name))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The compliance server's imports of sanctions lists. A file with many changes spans several log
 //! entries, and has a row for each.
 
-use crate::{Column, Projection};
+use crate::{ApplyError, Column, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{Event, lists::ListEvent};
 
@@ -32,3 +32,36 @@ pub static LISTS: Projection = Projection {
         }))
     },
 };
+
+/// The addresses that each list currently contains.
+pub static LISTED_ADDRESSES: Projection = Projection {
+    name: "listed_addresses",
+    row: "listed_address",
+    description: "The addresses that are currently on a sanctions list or on the institution's own blocklist.",
+    key: &["address", "list"],
+    owner: None,
+    columns: &[
+        Column::address("address", "The listed address."),
+        Column::text("list", "ofac-sdn", "The list."),
+    ],
+    apply: |rows, logged| {
+        let Event::List(ListEvent::ListRead(read)) = logged.event else { return Ok(()) };
+        for address in &read.added {
+            rows.insert(json!({ "address": address, "list": read.list }))?;
+        }
+        for address in &read.removed {
+            rows.take(&[address, &read.list])?;
+        }
+        Ok(())
+    },
+};
+
+/// Returns whether an address is on a list that the policy in force requires.
+pub(super) fn is_listed(rows: &Rows<'_>, address: &str) -> Result<bool, ApplyError> {
+    // With the `+`, SQLite parses the policy only after it has found the address.
+    let sql = "SELECT 1 FROM listed_addresses WHERE address = ? AND +list IN (
+                   SELECT value FROM json_each(
+                       (SELECT policy FROM policies ORDER BY row DESC LIMIT 1),
+                       '$.compliance.lists.need'))";
+    Ok(rows.db().prepare_cached(sql)?.exists([address])?)
+}

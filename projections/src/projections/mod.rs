@@ -54,7 +54,7 @@ pub use events::{EVENT_TYPES, EVENTS, ObjectEvent};
 pub use freezes::FREEZES;
 pub use governance::GOVERNANCE;
 pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
-pub use lists::LISTS;
+pub use lists::{LISTED_ADDRESSES, LISTS};
 pub use name_requests::NAME_REQUESTS;
 pub use offline_sessions::OFFLINE_SESSIONS;
 pub use policies::POLICIES;
@@ -75,7 +75,7 @@ use crate::Projection;
 ///
 /// Increment it whenever you add a projection or change its stored columns or `apply` function, so
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
-pub const FORMAT: i32 = 36;
+pub const FORMAT: i32 = 37;
 
 /// Every projection, in the order in which events are applied. The server,
 /// `strongroom-replay rebuild` and `strongroom-replay compare` all use this list.
@@ -123,6 +123,7 @@ pub static PROJECTIONS: &[&Projection] = &[
     &SCREENINGS,
     &DAILY_SCREENINGS,
     &LISTS,
+    &LISTED_ADDRESSES,
     &ERASURES,
     &COUNTERPARTIES,
     &DISCREPANCIES,

@@ -1,9 +1,15 @@
 //! The few events in the log that a security officer reviews, classified for the security monitor.
 
-use crate::{ApplyError, Column, FREEZES, LoggedEvent, Lookup, PROPOSALS, Projection, Rows};
+use super::lists::is_listed;
+use crate::{
+    ApplyError, Column, DEPOSITS, FREEZES, GOVERNANCE, LoggedEvent, Lookup, PROPOSALS, Projection,
+    Row, Rows,
+};
+use rusqlite::OptionalExtension as _;
 use serde_json::{Value, json};
 use strongroom_domain::{
     ErrorCode, Event, Stream, UserId,
+    deposit::DepositEvent,
     freeze::{FreezeEvent, Set},
     governance::{GovernanceEvent, SignerChange, UserChange},
     key::KeyEvent,
@@ -63,7 +69,7 @@ pub static SECURITY_EVENTS: Projection = Projection {
 type Classified = (&'static str, &'static str, &'static str, Value);
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let Some((kind, category, severity, cells)) = classify(rows, logged.event)? else {
+    let Some((kind, category, severity, cells)) = classify(rows, logged)? else {
         return Ok(());
     };
     let mut actor = logged.actor.to_owned();
@@ -83,12 +89,13 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "most events are routine")]
-fn classify(rows: &Rows<'_>, event: &Event) -> Result<Option<Classified>, ApplyError> {
-    Ok(match event {
-        Event::Governance(event) => governance(event),
+fn classify(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<Option<Classified>, ApplyError> {
+    Ok(match logged.event {
+        Event::Governance(event) => governance(rows, event)?,
         Event::Key(event) => key(event),
         Event::Signer(event) => signer(event),
         Event::Transfer(event) => transfer(event),
+        Event::Deposit(DepositEvent::QueuedForScreening(_)) => queued_deposit(rows, logged.stream)?,
         Event::Screening(ScreeningEvent::ScreeningResult(result)) => screening(result),
         Event::Freeze(event) => Some(freeze(rows, event)?),
         Event::Reconciliation(ReconciliationEvent::DiscrepancyFound(found)) => {
@@ -104,12 +111,12 @@ fn classify(rows: &Rows<'_>, event: &Event) -> Result<Option<Classified>, ApplyE
     })
 }
 
-fn governance(event: &GovernanceEvent) -> Option<Classified> {
-    Some(match event {
-        GovernanceEvent::Initialized(_) => return None,
+fn governance(rows: &Rows<'_>, event: &GovernanceEvent) -> Result<Option<Classified>, ApplyError> {
+    Ok(Some(match event {
+        GovernanceEvent::Initialized(_) => return Ok(None),
         GovernanceEvent::UsersChanged(changed) => {
             let user = changed.change.user();
-            let details = rights(&changed.change);
+            let details = rights(rows, &changed.change)?;
             // The other changes concern the quorums, witnesses and keys that protect everything else.
             let severity = if user.is_some() { "medium" } else { "high" };
             let cells = json!({ "user": user, "proposal": changed.proposal, "details": details });
@@ -141,20 +148,41 @@ fn governance(event: &GovernanceEvent) -> Option<Classified> {
             (kind, "keys", "medium", json!({ "proposal": changed.proposal, "stream": stream }))
         }
         GovernanceEvent::LogRolledBack(_) => ("log_rolled_back", "access", "high", json!({})),
-    })
+    }))
 }
 
-/// Returns the rights that a change grants, or null if it grants none.
+/// Returns the rights that a change grants and those that it replaces, or null if it grants none.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other changes name no roles")]
-fn rights(change: &UserChange) -> Value {
-    match change {
+fn rights(rows: &Rows<'_>, change: &UserChange) -> Result<Value, ApplyError> {
+    Ok(match change {
         UserChange::Enroll(user) => json!({ "roles": user.roles, "groups": user.groups }),
-        UserChange::ChangeRights { roles, groups, .. } => {
-            json!({ "roles": roles, "groups": groups })
+        UserChange::ChangeRights { user, roles, groups } => {
+            let previous = last_rights(rows, *user)?;
+            let previous = |name| previous.as_ref().map(|rights| rights.texts(name));
+            json!({
+                "roles": roles, "previous_roles": previous("roles"),
+                "groups": groups, "previous_groups": previous("groups"),
+            })
         }
         UserChange::EnrollServiceAccount(account) => json!({ "roles": account.roles }),
         _ => Value::Null,
+    })
+}
+
+/// Returns the `roles` and `groups` that a user was last granted, by a quorum or at genesis.
+fn last_rights(rows: &Rows<'_>, user: UserId) -> Result<Option<Row>, ApplyError> {
+    let user = user.to_string();
+    let sql = "SELECT row FROM security_events
+               WHERE category = 'access' AND user = ? AND +kind IN ('enroll', 'change_rights')
+               ORDER BY row DESC LIMIT 1";
+    let granted = rows.db().prepare_cached(sql)?.query_row([&user], |row| row.get(0)).optional()?;
+    if let Some(number) = granted {
+        return Ok(rows.numbered(number)?.map(|event| Row::from_json(event.get("details"))));
     }
+    Ok(rows.for_projection(&GOVERNANCE).numbered(1)?.and_then(|genesis| {
+        let users = Row::from_json(genesis.get("governance")).rows("users");
+        users.into_iter().find(|initial| initial.text("id") == user)
+    }))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a ceremony's steps")]
@@ -213,6 +241,17 @@ fn transfer(event: &TransferEvent) -> Option<Classified> {
         }
         _ => return None,
     })
+}
+
+/// No event records that a deposit's source address is listed, because every reader derives it.
+fn queued_deposit(rows: &Rows<'_>, stream: Stream) -> Result<Option<Classified>, ApplyError> {
+    let Stream::Deposit(id) = stream else { return Ok(None) };
+    for address in rows.for_projection(&DEPOSITS).get(&[&id])?.texts("source_addresses") {
+        if is_listed(rows, address)? {
+            return Ok(Some(("sanctions_match", "sanctions", "high", json!({}))));
+        }
+    }
+    Ok(None)
 }
 
 /// The log has only the verdict. What matched, and on which list, stays on the compliance server.

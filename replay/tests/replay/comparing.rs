@@ -125,7 +125,7 @@ async fn other_files_are_unreadable_as_read_models() {
 }
 
 /// Projections that stay empty with this log, so nothing can be deleted from them.
-const NEVER_FILLED: [&str; 19] = [
+const NEVER_FILLED: [&str; 20] = [
     "name_requests",
     "repeated_orders",
     "refusals",
@@ -140,6 +140,7 @@ const NEVER_FILLED: [&str; 19] = [
     "screenings",
     "daily_screenings",
     "lists",
+    "listed_addresses",
     "erasures",
     "counterparties",
     "discrepancies",

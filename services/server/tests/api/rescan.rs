@@ -57,7 +57,7 @@ async fn node(downloads: Downloads) -> String {
     )
 }
 
-async fn until(what: &str, is_done: impl AsyncFn() -> bool) {
+pub(crate) async fn until(what: &str, is_done: impl AsyncFn() -> bool) {
     let polling = async {
         while !is_done().await {
             tokio::time::sleep(Duration::from_millis(50)).await;

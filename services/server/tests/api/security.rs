@@ -179,3 +179,26 @@ async fn an_interruption_has_a_label_only_for_callers_who_may_read_it() {
     }
     server.stop().await;
 }
+
+#[tokio::test]
+async fn only_users_who_may_propose_a_signer_get_the_form() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    for (name, may_propose) in [("kim", true), ("eve", false)] {
+        let page = server.raw("/security", Some(&home.token(name))).await.text();
+        assert_eq!(page.contains("Enroll signer…"), may_propose, "{name}: {page}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_keys_page_has_the_command_that_backs_it_up() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    for (key, has_shares) in [(home.free_key, true), (home.hsm_key, false)] {
+        let page = server.raw(&format!("/security/keys/{key}"), Some(&home.token("ian"))).await;
+        assert_eq!(page.status, 200);
+        assert_eq!(page.text().contains(&format!("share backup --key {key}")), has_shares);
+    }
+    server.stop().await;
+}

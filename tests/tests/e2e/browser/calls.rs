@@ -42,6 +42,17 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     browser.goto(&strongroom.server.page(&format!("/policy/edit?{edit}")));
     let draft = browser.find("#draft").unwrap().attribute("data-question").unwrap();
     assert!(draft.contains(MINT), "another change keeps the functions: {draft}");
+    browser.click_on("Edit other");
+    browser.await_text("#editor-title", "Edit address");
+    browser.fill("Contract functions", "pause()\nunpause()");
+    super::keys::check(&browser, "functions");
+    browser.click_on("Save to draft");
+    browser.await_text("#changes", "may call pause(); may call unpause()");
+    browser.goto(&strongroom.server.page("/policy/assets"));
+    super::keys::check(&browser, "assets");
+    browser.click_on("Gas station on Ethereum");
+    browser.await_text("#editor", "Daily budget");
+    super::keys::check(&browser, "gas-station");
 
     browser.goto(&strongroom.server.page(&format!("/withdrawals/new?account={}", custody.account)));
     browser.choose("To", contract);

@@ -10,9 +10,10 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
-use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_transport::codes::{AnimatedQr, Content, Scan};
+use tempfile::NamedTempFile;
 use uuid::Uuid;
 
 use super::NETWORK;
@@ -78,16 +79,45 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     strongroom.audit_and_stop();
 }
 
+/// Uploads a file as a signer's enrollment, and submits it. The browser reads the returned file later.
+fn upload_enrollment(strongroom: &Deployment, browser: &Browser, content: &Value) -> NamedTempFile {
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, content.to_string()).unwrap();
+    browser.goto(&strongroom.server.page("/security"));
+    browser.click_on("Enroll signer…");
+    browser.await_shown("#enrollment-file").write(file.path().to_str().unwrap());
+    super::keys::check(browser, "enroll-signer");
+    browser.click_on("Request approval");
+    file
+}
+
+fn propose_a_connected_signer(strongroom: &Deployment, browser: &Browser) {
+    let _file = upload_enrollment(strongroom, browser, &json!({ "approver": {} }));
+    browser.await_text("#result.bad", "nothing was sent");
+    let [identity, witness] = [111, 112].map(|seed| public(&SigningKey::from_bytes(&[seed; 32])));
+    let signer = json!({
+        "signer": Uuid::now_v7(), "name": "oslo-2", "identity_key": identity, "witness_key": witness,
+        "running": SignerBuild::new(Digest([1; 32])),
+    });
+    let content = json!({ "signer": signer, "address": "oslo-2:3010" });
+    let _file = upload_enrollment(strongroom, browser, &content);
+    let facts: String = browser.await_text("main", "oslo-2").split_whitespace().collect();
+    for value in [identity.to_string(), witness.to_string(), Digest([1; 32]).to_string()] {
+        assert!(facts.contains(&value), "{value}: {facts}");
+    }
+}
+
 /// Enrolls an air-gapped signer with no pending work. Returns the contents of the QR codes that it
 /// shows after its first offline session, one per line.
-fn codes_of_an_offline_session(desk: &Desk) -> String {
+fn codes_of_an_offline_session(strongroom: &Deployment, browser: &Browser) -> String {
+    let desk = &strongroom.desk;
     let client = desk.initiator();
     let signer = SignerId(Uuid::now_v7());
     let key = SigningKey::from_bytes(&[110; 32]);
-    let enroll = json!({ "id": signer, "identity_key": public(&key) });
-    let proposal = json!({ "subject": { "signers": { "enroll": enroll } } });
-    let request = client.post("/approvals", &proposal).ok();
-    desk.approve(&text(&request, "id"));
+    let enrollment = json!({ "signer": signer, "name": "vault-1", "identity_key": public(&key) });
+    let _file = upload_enrollment(strongroom, browser, &enrollment);
+    browser.await_text("main:has(.facts)", "vault-1");
+    desk.approve(browser.url().rsplit('/').next().unwrap());
     let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |told| told["size"].is_u64());
     let origin = text(&checkpoint, "origin");
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();
@@ -159,9 +189,12 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 
+    propose_a_connected_signer(&strongroom, &browser);
+
     // A handheld scanner types in the responses of an air-gapped signer.
+    let codes = codes_of_an_offline_session(&strongroom, &browser);
     browser.goto(&strongroom.server.page("/security/offline-sessions"));
-    browser.await_shown("#codes").write(&codes_of_an_offline_session(desk));
+    browser.await_shown("#codes").write(&codes);
     browser.await_text("#result.good", "Offline session 1 is recorded.");
     browser.goto(&strongroom.server.page("/security/offline-sessions"));
     browser.await_text("main table", "004417");

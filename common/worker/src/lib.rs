@@ -66,7 +66,12 @@
 //! - [`Log`]: the worker's view of the event log.
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
-use futures::{FutureExt as _, future::BoxFuture};
+use erased::{ErasedJob, Item, Scratch, erase};
+use futures::{
+    FutureExt as _, StreamExt as _,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
@@ -86,6 +91,7 @@ use tokio::{
     time::{Instant, interval, sleep, sleep_until, timeout},
 };
 
+mod erased;
 pub mod reasons;
 mod scan_lag;
 #[cfg(test)]
@@ -342,9 +348,15 @@ impl Worker {
     }
 
     /// Starts a job that also runs the next step of each item that `requested` receives.
-    pub fn start_with<J: Job>(&mut self, job: J, requested: mpsc::UnboundedReceiver<J::Item>) {
-        // Boxed, so that Tokio's task code is compiled once rather than for each job.
-        self.jobs.spawn(keep_running(Arc::new(job), Arc::clone(&self.shared), requested).boxed());
+    pub fn start_with<J: Job>(&mut self, job: J, mut requested: mpsc::UnboundedReceiver<J::Item>) {
+        let requested = stream::poll_fn(move |context| {
+            requested.poll_recv(context).map(|item| item.map(erase))
+        });
+        self.start_erased(Arc::new(job), requested.boxed());
+    }
+
+    fn start_erased(&mut self, job: Arc<dyn ErasedJob>, requested: BoxStream<'static, Item>) {
+        self.jobs.spawn(keep_running(job, Arc::clone(&self.shared), requested));
     }
 
     /// Wakes items whenever `counter` changes.
@@ -504,34 +516,34 @@ async fn follow_log(shared: Arc<Shared>, following: BoxFuture<'static, String>) 
 
 /// Runs one job until the server stops. A panic outside its steps is a bug, after which the job
 /// restarts with all of its items.
-async fn keep_running<J: Job>(
-    job: Arc<J>,
+async fn keep_running(
+    job: Arc<dyn ErasedJob>,
     shared: Arc<Shared>,
-    mut requested: mpsc::UnboundedReceiver<J::Item>,
+    mut requested: BoxStream<'static, Item>,
 ) {
     while let Err(_panic) =
         AssertUnwindSafe(run_job(&job, &shared, &mut requested)).catch_unwind().await
     {
-        tracing::error!(job = J::NAME, "a job panicked, which is a bug; restarting it");
+        tracing::error!(job = job.name(), "a job panicked, which is a bug; restarting it");
         sleep(MAX_DELAY).await;
     }
 }
 
-async fn run_job<J: Job>(
-    job: &Arc<J>,
+async fn run_job(
+    job: &Arc<dyn ErasedJob>,
     shared: &Shared,
-    requested: &mut mpsc::UnboundedReceiver<J::Item>,
+    requested: &mut BoxStream<'static, Item>,
 ) {
     let mut wakeups = shared.wakeups.subscribe();
     let mut stop = shared.stop.subscribe();
-    let mut schedule = Schedule::<J>::default();
+    let mut schedule = Schedule::default();
     let mut steps = JoinSet::new();
     // Ticks at the start and then every minute, so a lost wakeup delays an item by a minute at
     // most.
     let mut rescan = interval(RESCAN_INTERVAL);
     loop {
         while let Some((item, scratch)) = schedule.take_due(shared.log.as_ref()) {
-            let semaphore = schedule.semaphore(job.dependency(&item));
+            let semaphore = schedule.semaphore(&**job, &item);
             steps.spawn(run_step(
                 Arc::clone(job),
                 Arc::clone(&shared.log),
@@ -541,9 +553,9 @@ async fn run_job<J: Job>(
             ));
         }
         tokio::select! {
-            _ = rescan.tick() => schedule.add(job.items()),
+            _ = rescan.tick() => schedule.add(job.all_items()),
             (items, min_interval) = woken(&**job, &mut wakeups) => schedule.wake(items, min_interval),
-            Some(item) = requested.recv() => schedule.wake(vec![item], |_| Duration::ZERO),
+            Some(item) = requested.next() => schedule.wake(vec![item], |_| Duration::ZERO),
             Some(Ok(finished)) = steps.join_next() => schedule.finish_step(&**job, shared, finished),
             () = sleep_until(schedule.next_due()) => {}
             _ = stop.changed() => break,
@@ -554,16 +566,16 @@ async fn run_job<J: Job>(
 
 /// Waits for a wakeup that affects some of the job's items. Returns them, and a function from an
 /// item's failure count to its minimum delay since the last step.
-async fn woken<J: Job>(
-    job: &J,
+async fn woken(
+    job: &dyn ErasedJob,
     wakeups: &mut broadcast::Receiver<Wakeup>,
-) -> (Vec<J::Item>, fn(u32) -> Duration) {
+) -> (Vec<Item>, fn(u32) -> Duration) {
     loop {
         let (items, min_interval): (_, fn(u32) -> Duration) = match wakeups.recv().await {
             // An entry may be the item's own, so it doesn't shorten the delay after a failure.
-            Ok(wakeup @ Wakeup::Entry(_)) => (job.woken_by(wakeup), backoff),
-            Ok(wakeup) => (job.woken_by(wakeup), |_| MIN_DELAY),
-            Err(_lagged) => (job.items(), backoff),
+            Ok(wakeup @ Wakeup::Entry(_)) => (job.woken_items(wakeup), backoff),
+            Ok(wakeup) => (job.woken_items(wakeup), |_| MIN_DELAY),
+            Err(_lagged) => (job.all_items(), backoff),
         };
         if !items.is_empty() {
             return (items, min_interval);
@@ -571,43 +583,45 @@ async fn woken<J: Job>(
     }
 }
 
-struct FinishedStep<J: Job> {
-    item: J::Item,
-    scratch: J::Scratch,
+struct FinishedStep {
+    item: Item,
+    scratch: Scratch,
     result: Result<Next, StepError>,
 }
 
-async fn run_step<J: Job>(
-    job: Arc<J>,
+async fn run_step(
+    job: Arc<dyn ErasedJob>,
     log: Arc<dyn Log>,
     semaphore: Arc<Semaphore>,
-    item: J::Item,
-    mut scratch: J::Scratch,
-) -> FinishedStep<J> {
+    item: Item,
+    scratch: Scratch,
+) -> FinishedStep {
     let _permit = semaphore.acquire_owned().await;
-    let step = AssertUnwindSafe(Box::pin(job.step(&item, &mut scratch))).catch_unwind();
-    let interrupted = match timeout(J::STEP_TIMEOUT, step).await {
-        Ok(Ok(result)) => return FinishedStep { item, scratch, result },
+    let step = AssertUnwindSafe(job.run(&item, scratch)).catch_unwind();
+    let outcome = timeout(job.step_timeout(), step).await;
+    let interrupted = match outcome {
+        Ok(Ok((result, scratch))) => return FinishedStep { item, scratch, result },
         Ok(Err(_panic)) => StepError::Failed(reasons::step_panicked()),
-        Err(_elapsed) => StepError::Unavailable(reasons::step_timed_out(J::STEP_TIMEOUT)),
+        Err(_elapsed) => StepError::Unavailable(reasons::step_timed_out(job.step_timeout())),
     };
     // An interrupted command may still be on its way to the log. As after a crash, the next step
     // must not build on it until it is durable.
     log.durable().await;
     // The interrupted step may have left its scratch state half updated.
-    FinishedStep { item, scratch: J::Scratch::default(), result: Err(interrupted) }
+    FinishedStep { item, scratch: None, result: Err(interrupted) }
 }
 
 /// The items that a job is working on, and when the next step of each is due. In memory only.
-struct Schedule<J: Job> {
-    items: BTreeMap<J::Item, Scheduled<J::Scratch>>,
-    due: BTreeSet<(Instant, J::Item)>,
+#[derive(Default)]
+struct Schedule {
+    items: BTreeMap<Item, Scheduled>,
+    due: BTreeSet<(Instant, Item)>,
     /// One per dependency, so that a hanging one doesn't block the items of others.
     semaphores: BTreeMap<String, Arc<Semaphore>>,
 }
 
-struct Scheduled<M> {
-    scratch: M,
+struct Scheduled {
+    scratch: Scratch,
     /// `None` while a step runs.
     due: Option<Instant>,
     /// The wait's deadline on the system clock, which may be adjusted in the meantime.
@@ -620,7 +634,7 @@ struct Scheduled<M> {
     delayed_since: Option<Instant>,
 }
 
-impl<M> Scheduled<M> {
+impl Scheduled {
     /// Removes the alert from a step's wait until its delay is over. After that, a reason without a
     /// next step gets a generic one.
     fn delay_alert(&mut self, next: &mut Next) {
@@ -639,22 +653,15 @@ impl<M> Scheduled<M> {
     }
 }
 
-impl<J: Job> Default for Schedule<J> {
-    fn default() -> Self {
-        Self { items: BTreeMap::new(), due: BTreeSet::new(), semaphores: BTreeMap::new() }
-    }
-}
-
-impl<J: Job> Schedule<J> {
+impl Schedule {
     /// Adds the items that are not in the schedule yet. They are due now.
-    fn add(&mut self, items: Vec<J::Item>) {
+    fn add(&mut self, items: Vec<Item>) {
         let now = Instant::now();
         for item in items {
             self.items.entry(item.clone()).or_insert_with(|| {
                 self.due.insert((now, item));
-                let scratch = J::Scratch::default();
                 Scheduled {
-                    scratch,
+                    scratch: None,
                     due: Some(now),
                     until: None,
                     woken: false,
@@ -667,7 +674,7 @@ impl<J: Job> Schedule<J> {
     }
 
     /// Makes the items due now, but no sooner than `min_interval(failures)` after their last step.
-    fn wake(&mut self, items: Vec<J::Item>, min_interval: impl Fn(u32) -> Duration) {
+    fn wake(&mut self, items: Vec<Item>, min_interval: impl Fn(u32) -> Duration) {
         self.add(items.clone());
         for item in items {
             let Some(scheduled) = self.items.get_mut(&item) else { continue };
@@ -689,7 +696,7 @@ impl<J: Job> Schedule<J> {
 
     /// Takes the next due item. An item whose deadline hasn't passed on the system clock is
     /// rescheduled instead.
-    fn take_due(&mut self, log: &dyn Log) -> Option<(J::Item, J::Scratch)> {
+    fn take_due(&mut self, log: &dyn Log) -> Option<(Item, Scratch)> {
         loop {
             let now = Instant::now();
             let (_, item) = self.due.first().filter(|(due, _)| *due <= now)?.clone();
@@ -698,7 +705,7 @@ impl<J: Job> Schedule<J> {
             let left = scheduled.until.map(|until| between(log.now(), until)).unwrap_or_default();
             if left.is_zero() {
                 scheduled.due = None;
-                return Some((item, std::mem::take(&mut scheduled.scratch)));
+                return Some((item, scheduled.scratch.take()));
             }
             let due = now + left.min(RESCAN_INTERVAL);
             scheduled.due = Some(due);
@@ -706,22 +713,22 @@ impl<J: Job> Schedule<J> {
         }
     }
 
-    fn semaphore(&mut self, dependency: String) -> Arc<Semaphore> {
-        let new = || Arc::new(Semaphore::new(J::CONCURRENCY));
-        Arc::clone(self.semaphores.entry(dependency).or_insert_with(new))
+    fn semaphore(&mut self, job: &dyn ErasedJob, item: &Item) -> Arc<Semaphore> {
+        let new = || Arc::new(Semaphore::new(job.concurrency()));
+        Arc::clone(self.semaphores.entry(job.dependency_of(item)).or_insert_with(new))
     }
 
     /// Decides when the item's next step is due, and updates what it waits for.
-    fn finish_step(&mut self, job: &J, shared: &Shared, finished: FinishedStep<J>) {
+    fn finish_step(&mut self, job: &dyn ErasedJob, shared: &Shared, finished: FinishedStep) {
         let FinishedStep { item, scratch, mut result } = finished;
         let Some(scheduled) = self.items.get_mut(&item) else { return };
         if let Ok(next) = &mut result {
             scheduled.delay_alert(next);
         }
-        shared.count_step(J::NAME, &result);
+        shared.count_step(job.name(), &result);
         let woken = std::mem::take(&mut scheduled.woken);
         let unavailable =
-            matches!(result, Err(StepError::Unavailable(_))).then(|| job.dependency(&item));
+            matches!(result, Err(StepError::Unavailable(_))).then(|| job.dependency_of(&item));
         let is_error = result.is_err();
         scheduled.failures = if is_error { scheduled.failures.saturating_add(1) } else { 0 };
         scheduled.until = None;
@@ -729,7 +736,7 @@ impl<J: Job> Schedule<J> {
         let (delay, wait) = match result {
             Ok(Next::Done) if !woken => {
                 self.items.remove(&item);
-                drop(shared.waiting().remove(&(J::NAME, item.to_string())));
+                drop(shared.waiting().remove(&(job.name(), item.to_string())));
                 return;
             }
             // An item that finished but was woken in the meantime gets one more step.
@@ -759,7 +766,7 @@ impl<J: Job> Schedule<J> {
             let since = shared.log.now();
             Waiting { reason, since, alert, height, is_error, unavailable }
         });
-        shared.set_waiting(J::NAME, &item.to_string(), waiting);
+        shared.set_waiting(job.name(), &item.to_string(), waiting);
     }
 }
 

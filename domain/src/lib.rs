@@ -93,6 +93,7 @@ mod refusal;
 pub mod reserves;
 pub mod screening;
 pub mod signer;
+pub mod snapshot;
 mod state;
 mod stream;
 pub mod subjects;

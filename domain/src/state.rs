@@ -892,7 +892,7 @@ impl State {
     pub fn digest(&self) -> Result<Digest, serde_json::Error> {
         // Maps are sorted and fields are in declaration order, so the serialization is
         // deterministic.
-        serde_json::to_vec(self).map(|bytes| Digest::sha256(&bytes))
+        crate::snapshot::to_vec(self).map(|bytes| Digest::sha256(&bytes))
     }
 }
 

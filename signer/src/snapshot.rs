@@ -6,7 +6,7 @@
 
 use std::{io, path::Path};
 
-use strongroom_domain::{Head, Timestamp};
+use strongroom_domain::{Head, Timestamp, snapshot};
 use strongroom_secrets::Sealer;
 
 use crate::{
@@ -29,9 +29,10 @@ fn context(pinned: &TrustAnchor) -> String {
 
 /// Reads the snapshot. Returns `None` unless there is one that this build of this signer wrote.
 pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<FollowerSnapshot> {
-    let snapshot = sealer.read_snapshot(&directory.join(DIRECTORY), &context(pinned), |content| {
-        serde_json::from_reader(content).map_err(io::Error::from)
-    });
+    let snapshot =
+        sealer.read_snapshot(&directory.join(DIRECTORY), &context(pinned), |mut content| {
+            snapshot::read(&mut content).map_err(io::Error::from)
+        });
     snapshot.unwrap_or_else(|error| {
         tracing::warn!(%error, "ignoring the snapshot and replaying the whole log");
         None
@@ -43,7 +44,7 @@ pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(
     let snapshot = follower.snapshot()?;
     let context = context(follower.pinned());
     sealer.write_snapshot(&directory.join(DIRECTORY), &context, |out| {
-        serde_json::to_writer(out, &snapshot).map_err(io::Error::from)
+        snapshot::write(out, &snapshot).map_err(io::Error::from)
     })?;
     Ok(())
 }

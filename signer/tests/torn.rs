@@ -13,7 +13,7 @@
 
 use std::path::{Path, PathBuf};
 
-use strongroom_domain::{Command, Head, Position, Timestamp};
+use strongroom_domain::{Command, Head, Position, Timestamp, snapshot};
 use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
@@ -130,11 +130,10 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 #[test]
 fn continuing_from_snapshots_equals_applying_every_entry() {
     let life = RecordedFiles::load();
-    let written =
-        |follower: &Follower| serde_json::to_string(&follower.snapshot().unwrap()).unwrap();
-    let mut snapshot: Option<String> = None;
+    let written = |follower: &Follower| snapshot::to_vec(&follower.snapshot().unwrap()).unwrap();
+    let mut snapshot: Option<Vec<u8>> = None;
     for (end, head) in &life.ends {
-        let before = snapshot.as_deref().map(|text| serde_json::from_str(text).unwrap());
+        let before = snapshot.as_deref().map(|mut json| snapshot::read(&mut json).unwrap());
         let follower = life.follow_from(before, &life.copy[..*end], *head).unwrap();
         assert_eq!(follower.head(), *head);
         assert_eq!(follower.applied(), 1);

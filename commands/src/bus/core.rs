@@ -91,7 +91,7 @@ impl Core {
         if self.state.head != durable || self.stopped.borrow().is_some() {
             return Err(io::Error::other("the bus has stopped or has pending appends"));
         }
-        serde_json::to_writer(out, &self.state)?;
+        strongroom_domain::snapshot::write(out, &self.state)?;
         self.snapshot_end = durable.position;
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use std::{io, path::PathBuf, sync::Arc};
 
+use strongroom_domain::snapshot;
 use strongroom_secrets::{Sealer, SnapshotError};
 use tokio::task::{JoinError, spawn_blocking};
 
@@ -38,8 +39,8 @@ impl SnapshotFile {
     pub async fn read(&self) -> Option<Snapshot> {
         let Self { directory, sealer } = self.clone();
         let read = run_blocking(move || {
-            sealer.read_snapshot(&directory, CONTEXT, |content| {
-                serde_json::from_reader(content).map_err(io::Error::from)
+            sealer.read_snapshot(&directory, CONTEXT, |mut content| {
+                Ok(Snapshot(snapshot::read_state(&mut content)?))
             })
         });
         read.await.unwrap_or_else(|reason| {
@@ -72,7 +73,7 @@ impl SnapshotFile {
 
     /// Writes a snapshot that no bus holds, on the calling thread.
     pub fn save_blocking(&self, snapshot: &Snapshot) -> Result<(), SnapshotError> {
-        let write = |out: &mut dyn io::Write| Ok(serde_json::to_writer(out, snapshot)?);
+        let write = |out: &mut dyn io::Write| Ok(snapshot::write(out, snapshot)?);
         self.sealer.write_snapshot(&self.directory, CONTEXT, write)
     }
 

@@ -24,6 +24,7 @@ use strongroom_domain::{
     reasons,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
     screening::{ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    snapshot,
 };
 
 /// A ledger with observers, 100 000 at the omnibus address and 50 000 at the client's, by block 2.
@@ -195,7 +196,7 @@ fn the_watermark_survives_finalization_snapshots_and_pruning() {
     revert(&mut ledger, newer);
     assert_eq!(ledger.state.deposits[&deposit].seen(), None, "it is finalized");
     let restored: State =
-        serde_json::from_slice(&serde_json::to_vec(&ledger.state).unwrap()).unwrap();
+        snapshot::read(&mut snapshot::to_vec(&ledger.state).unwrap().as_slice()).unwrap();
     let refusal = decide(&restored, report(payment(9, 700)), ledger.now).unwrap_err();
     assert_eq!(refusal.reason, reasons::deposit_covered_by_balance(9));
     wait_until_pruned(&mut ledger);

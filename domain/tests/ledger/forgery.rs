@@ -120,7 +120,9 @@ pub(crate) fn changes(value: &Value, path: &str) -> Vec<(String, Value)> {
 /// Returns each mutation of `command` that still deserializes, with the path of the mutated field.
 fn altered(command: &Command) -> impl Iterator<Item = (String, Command)> {
     let changes = changes(&serde_json::to_value(command).unwrap(), "").into_iter();
-    changes.filter_map(|(path, value)| Some((path, serde_json::from_str(&value.to_string()).ok()?)))
+    changes.filter_map(|(path, value)| {
+        Some((path, serde_json::from_slice(value.to_string().as_bytes()).ok()?))
+    })
 }
 
 /// Asserts that no field of the commands selected by `is_chosen` can be altered undetected.

@@ -58,7 +58,7 @@ fn names() -> Vec<String> {
     ]
     .concat();
     // Serde's error for an unknown variant lists every valid one in backticks.
-    let error = serde_json::from_str::<Command>("\"?\"").unwrap_err().to_string();
+    let error = serde_json::from_slice::<Command>(b"\"?\"").unwrap_err().to_string();
     let commands = error.split('`').skip(3).step_by(2);
     events.into_iter().chain(commands).map(str::to_owned).collect()
 }

@@ -16,6 +16,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     key::CeremonyPlan,
     proposal::Proposal,
+    snapshot,
     transfer::Transfer,
 };
 use strongroom_domain_testkit::names::any_failure;
@@ -95,7 +96,7 @@ fn state_growth_per_item_is_bounded_without_a_quorum() {
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
     assert!(size_of::<Account>() <= 112);
     let mut ledger = TestLedger::with_officers();
-    let kept = |ledger: &TestLedger| serde_json::to_vec(&ledger.state).unwrap().len();
+    let kept = |ledger: &TestLedger| snapshot::to_vec(&ledger.state).unwrap().len();
     for (what, max, write) in KINDS {
         let before = kept(&ledger);
         for n in 0..MANY {
@@ -123,7 +124,7 @@ fn a_withdrawal_to_a_new_address_retains_only_a_few_bytes() {
         let withdrawal = orders::to_new_address(&ledger, n);
         pay(&mut ledger, withdrawal);
         if n == 200 || n == 1_000 {
-            sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
+            sizes.push(snapshot::to_vec(&ledger.state).unwrap().len());
         }
     }
     let each = (sizes[1] - sizes[0]) / 800;

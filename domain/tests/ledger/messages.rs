@@ -17,7 +17,7 @@ use strongroom_domain::{
     approval_message::{self, Vote, policy_differences},
     policy::{Delay, Destination, Policy, PolicyRule, Scope, Threshold, is_hidden},
     proposal::{ProposalEvent, Subject},
-    proposal_context,
+    proposal_context, snapshot,
 };
 
 /// An open proposal, and the state right after it was opened.
@@ -80,7 +80,7 @@ fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
 }
 
 fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
-    serde_json::from_str(json).ok()
+    snapshot::read(&mut json.as_bytes()).ok()
 }
 
 /// Returns valid mutations of `value` that each differ from it in one field, with that field's
@@ -109,11 +109,15 @@ impl Sample {
         &self.state.proposals[&self.id].votes().unwrap().opened.subject
     }
 
+    fn json(&self) -> String {
+        String::from_utf8(snapshot::to_vec(&self.state).unwrap()).unwrap()
+    }
+
     /// Returns the strings in the state, including the proposal's own, that appear in the message.
     fn shown_strings(&self) -> Vec<String> {
         let text = message(&self.state, self.id, None);
         let mut strings = BTreeSet::new();
-        collect_strings(&serde_json::to_value(&self.state).unwrap(), &mut strings);
+        collect_strings(&self.json().parse().unwrap(), &mut strings);
         // Skip IDs: they only accept UUIDs, and trying each one would dominate the run time.
         let is_shown =
             |string: &String| text.contains(string) && string.parse::<uuid::Uuid>().is_err();
@@ -124,7 +128,7 @@ impl Sample {
     /// lines, hidden characters or overlong lines. Returns `false` if the state's types reject
     /// `hostile`.
     fn check_injection(&self, honest: &str, hostile: &str) -> bool {
-        let json = serde_json::to_string(&self.state).unwrap();
+        let json = self.json();
         let [honest, hostile] = [honest, hostile].map(|text| Value::from(text).to_string());
         let Some(state) = parse::<State>(&json.replace(&honest, &hostile)) else { return false };
         let before = message(&self.state, self.id, None);

@@ -18,6 +18,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     policy::{Approvals, LimitPer, PolicyRule, Scope, Velocity, VelocityLimit},
     proposal::ProveReserves,
+    snapshot,
 };
 use uuid::Uuid;
 
@@ -102,11 +103,11 @@ fn total(ledger: &TestLedger, asset: Asset) -> u128 {
 #[test]
 fn an_item_is_not_recorded_unless_the_client_has_an_account_for_it() {
     let mut ledger = ledger_with_collection();
-    let before = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
+    let before = (ledger.history.len(), snapshot::to_vec(&ledger.state).unwrap().len());
     for number in 0..1_000 {
         ledger.refused(see(9, ape(number)), ErrorCode::AccountState);
     }
-    let after = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
+    let after = (ledger.history.len(), snapshot::to_vec(&ledger.state).unwrap().len());
     assert_eq!(after, before, "neither the log nor the state may grow");
     receive(&mut ledger, 9, ape(7));
     assert_eq!(total(&ledger, ape(7)), 1);

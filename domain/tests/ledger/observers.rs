@@ -41,6 +41,7 @@ use strongroom_domain::{
     reasons,
     reserves::{Aborted, Proven},
     screening::{ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict},
+    snapshot,
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
@@ -1151,7 +1152,7 @@ fn newest_entry_bytes(ledger: &TestLedger, actor: Actor) -> usize {
 }
 
 fn state_bytes(ledger: &TestLedger) -> usize {
-    serde_json::to_vec(&ledger.state).unwrap().len()
+    snapshot::to_vec(&ledger.state).unwrap().len()
 }
 
 /// Records `count` deposits, and returns their facts.

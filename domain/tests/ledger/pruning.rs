@@ -12,6 +12,7 @@ use strongroom_domain::{
     TransferId,
     approval_message::Vote,
     deposit::{BlockRef, DepositSeen},
+    snapshot,
 };
 use uuid::Uuid;
 
@@ -88,7 +89,7 @@ fn memory_does_not_grow_with_the_number_of_withdrawals() {
         let transfer = TransferId(dated(ledger.now));
         pay(&mut ledger, Intent { transfer, ..intent(1, ETH_WALLET, 1_000) });
         if n == 200 || n == 2_000 {
-            sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
+            sizes.push(snapshot::to_vec(&ledger.state).unwrap().len());
         }
     }
     // Allow for counters that have gained digits.

@@ -5,7 +5,7 @@
 
 use crate::{golden::histories, ledger::WithoutContentCheck as _};
 use std::collections::BTreeSet;
-use strongroom_domain::{Digest, State, audit::VerifiedState};
+use strongroom_domain::{Digest, State, audit::VerifiedState, snapshot};
 
 #[test]
 fn a_snapshot_gives_the_replayed_state_after_every_entry() {
@@ -18,8 +18,8 @@ fn a_snapshot_gives_the_replayed_state_after_every_entry() {
             if !tried.insert((recorded.head.leaf, recorded.time)) {
                 continue;
             }
-            let written = serde_json::to_vec(&replayed).unwrap();
-            let read: State = serde_json::from_slice(&written).unwrap();
+            let written = snapshot::to_vec(&replayed).unwrap();
+            let read: State = snapshot::read(&mut written.as_slice()).unwrap();
             assert!(read == replayed, "not the same after {recorded:?}");
             assert_eq!(read.digest().unwrap(), Digest::sha256(&written));
         }
@@ -34,9 +34,9 @@ fn an_audit_continues_from_a_snapshot_after_every_entry() {
         for recorded in &history {
             verified.extend(recorded).unwrap();
             if tried.insert((recorded.head.leaf, recorded.time)) {
-                let written = serde_json::to_vec(&verified).unwrap();
+                let written = snapshot::to_vec(&verified).unwrap();
                 // Continue with the deserialized state, so that it verifies the following entries.
-                let read: VerifiedState = serde_json::from_slice(&written).unwrap();
+                let read: VerifiedState = snapshot::read(&mut written.as_slice()).unwrap();
                 assert!(read == verified, "not the same after {recorded:?}");
                 verified = read;
             }

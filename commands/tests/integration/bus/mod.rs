@@ -104,7 +104,7 @@ async fn a_command_and_its_events_are_one_entry() {
 fn snapshot(bus: &Bus) -> Snapshot {
     let mut written = Vec::new();
     bus.write_snapshot(&mut written).unwrap();
-    serde_json::from_slice(&written).unwrap()
+    strongroom_domain::snapshot::read(&mut written.as_slice()).unwrap()
 }
 
 /// Opens another bus on the log, starting from `snapshot`.

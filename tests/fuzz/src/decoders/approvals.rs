@@ -29,9 +29,9 @@ pub(super) fn render(bytes: &[u8]) -> bool {
     let mut state = LEDGER.state.clone();
     let mut messages = Vec::new();
     for line in text.lines() {
-        if let Ok(opened) = serde_json::from_str::<Opened>(line) {
+        if let Ok(opened) = serde_json::from_slice::<Opened>(line.as_bytes()) {
             messages.extend(proposal_messages(&state, opened));
-        } else if let Ok(command) = serde_json::from_str::<Command>(line) {
+        } else if let Ok(command) = serde_json::from_slice::<Command>(line.as_bytes()) {
             messages.extend(command_message(&state, &command));
             apply(&mut state, command);
         }

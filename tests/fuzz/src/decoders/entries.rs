@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use strongroom_chains::admit;
-use strongroom_domain::{RecordedEntry, SignerId, State};
+use strongroom_domain::{RecordedEntry, SignerId, State, snapshot};
 use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
 use strongroom_signer::follower::{Follower, FollowerSnapshot, JournalState, TrustAnchor};
 
@@ -51,7 +51,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
 
 /// A signer parses its snapshot before checking the hash, so the parser must tolerate any input.
 pub(super) fn snapshot(bytes: &[u8]) -> bool {
-    serde_json::from_reader::<_, FollowerSnapshot>(bytes).is_ok()
+    snapshot::read::<FollowerSnapshot>(&mut &*bytes).is_ok()
 }
 
 /// Returns a seed: the snapshot of a signer that has replayed the recorded log.
@@ -67,5 +67,5 @@ pub fn snapshot_seed() -> Vec<u8> {
     };
     let now = log.last().unwrap().time;
     let follower = Follower::open(copy.path(), JournalState::default(), pinned, now, None).unwrap();
-    serde_json::to_vec(&follower.snapshot().unwrap()).unwrap()
+    snapshot::to_vec(&follower.snapshot().unwrap()).unwrap()
 }

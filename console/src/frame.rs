@@ -245,7 +245,12 @@ impl PageContext {
         title: impl Into<String>,
         main: &impl Template,
     ) -> Result<Page, Problem> {
-        let main = Safe(main.render().map_err(|error| ApiError::Corrupt(error.to_string()))?);
+        self.framed(title.into(), main.render())
+    }
+
+    /// The part of [`Self::page`] that needn't be compiled for each template.
+    fn framed(&self, title: String, main: askama::Result<String>) -> Result<Page, Problem> {
+        let main = Safe(main.map_err(|error| ApiError::Corrupt(error.to_string()))?);
         let alerts = if self.may("read_alerts") { self.application.alert_count() } else { 0 };
         let head = self.application.log_head().position;
         // The navigation badges: proposals awaiting this user, and alerts for anyone.
@@ -277,7 +282,7 @@ impl PageContext {
             }),
             behind: self.behind.clone(),
         };
-        Ok(Page { title: title.into(), navigation: Some(navigation), is_narrow: false, main })
+        Ok(Page { title, navigation: Some(navigation), is_narrow: false, main })
     }
 }
 

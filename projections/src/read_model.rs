@@ -210,9 +210,9 @@ impl Projections {
         F: FnOnce(&View<'_>) -> Result<T, QueryError> + Send + 'static,
     {
         let readers = Arc::clone(&self.readers);
-        tokio::task::spawn_blocking(move || readers.take()?.view(query))
-            .await
-            .unwrap_or(Err(QueryError::Closed))
+        // Boxed, so that Tokio's task code isn't compiled again for each query.
+        let read: Box<dyn FnOnce() -> _ + Send> = Box::new(move || readers.take()?.view(query));
+        tokio::task::spawn_blocking(read).await.unwrap_or(Err(QueryError::Closed))
     }
 
     /// Applies and commits the entries after [`Self::head`], for a caller that reads the log itself

@@ -63,12 +63,18 @@ pub struct DocumentedType {
 
 impl DocumentedType {
     fn new<T: ToSchema>() -> Self {
-        let name = T::name().into_owned();
+        Self::from_schema(T::name().into_owned(), T::schema(), T::schemas)
+    }
+
+    fn from_schema(
+        name: String,
+        own: RefOr<Schema>,
+        add_used: fn(&mut Vec<(String, RefOr<Schema>)>),
+    ) -> Self {
         let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
-        let description =
-            json!(T::schema()).get("description").cloned().unwrap_or("The response.".into());
-        let mut definitions = vec![(name, T::schema())];
-        T::schemas(&mut definitions);
+        let description = json!(own).get("description").cloned().unwrap_or("The response.".into());
+        let mut definitions = vec![(name, own)];
+        add_used(&mut definitions);
         Self { schema, description, definitions }
     }
 }
@@ -211,6 +217,16 @@ impl Operation {
                     .map_err(|error| ApiError::Corrupt(format!("a response isn't JSON: {error}")))
             })
         });
+        Self::with_defaults(name, path, DocumentedType::new::<R>(), run)
+    }
+
+    /// The part of [`Self::new`] that needn't be compiled for each operation.
+    fn with_defaults(
+        name: &'static str,
+        path: &'static str,
+        response: DocumentedType,
+        run: Run,
+    ) -> Self {
         Self {
             name,
             // GraphQL's queries need no verb.
@@ -226,7 +242,7 @@ impl Operation {
             pages: &[],
             query: Vec::new(),
             body: None,
-            response: DocumentedType::new::<R>(),
+            response,
             permission_in_body: None,
             run,
         }

@@ -45,6 +45,7 @@ fn command_name(command: &Command) -> String {
     let mut start = [0; 64];
     // A command's JSON starts with its name. Serialization stops with an error when the buffer is
     // full, which skips the rest.
-    drop(serde_json::to_writer(start.as_mut_slice(), command));
+    let out: &mut dyn std::io::Write = &mut start.as_mut_slice();
+    drop(serde_json::to_writer(out, command));
     String::from_utf8_lossy(&start).split('"').nth(1).unwrap_or_default().to_owned()
 }

@@ -44,7 +44,9 @@ impl ComplianceStore {
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let store = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&store)).await;
+        // Boxed, so that Tokio's task code isn't compiled again for each caller.
+        let work: Box<dyn FnOnce() -> _ + Send> = Box::new(move || work(&store));
+        let done = tokio::task::spawn_blocking(work).await;
         done.map_err(|error| StoreError::Unavailable(error.to_string()))?
     }
 

@@ -215,7 +215,12 @@ mod tests {
             .expect("softhsm2-util must be installed (Debian: softhsm2)");
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let ran = Command::new(env::current_exe().unwrap())
-            .args([&format!("hsm_key::tests::{name}"), "--exact", "--nocapture"])
+            .args([
+                &format!("hsm_key::tests::{name}"),
+                "--exact",
+                "--include-ignored",
+                "--nocapture",
+            ])
             .env("SOFTHSM2_CONF", &configuration)
             .env(HOME, home.path())
             .output()
@@ -285,6 +290,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_token_signs_with_p256() {
         with_token("a_token_signs_with_p256", || {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
@@ -295,6 +301,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_token_signs_with_ed25519() {
         with_token("a_token_signs_with_ed25519", || {
             generate("ann", &Mechanism::EccEdwardsKeyPairGen, &EDWARDS);
@@ -305,6 +312,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_key_on_another_curve_is_refused() {
         with_token("a_key_on_another_curve_is_refused", || {
             let secp256k1 = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a];
@@ -315,6 +323,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_missing_token_is_reported() {
         with_token("a_missing_token_is_reported", || {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
@@ -325,6 +334,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_missing_key_is_reported() {
         with_token("a_missing_key_is_reported", || {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
@@ -335,6 +345,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs softhsm"]
     fn a_refused_pin_is_reported_and_not_tried_again() {
         with_token("a_refused_pin_is_reported_and_not_tried_again", || {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);

@@ -83,6 +83,7 @@ fn a_secret_file_with_access_for_others_is_refused() {
 }
 
 #[test]
+#[ignore = "needs acl"]
 fn a_group_may_read_only_a_credential_of_systemd() {
     let home = tempdir().unwrap();
     let path = home.path().join("passphrase");

@@ -8,6 +8,7 @@ use strongroom_store::{PostgresLog, SqliteAudit, SqliteLog, StoreOptions};
 use strongroom_store_testkit::{BlockingAudit as _, append_missing, postgres::Cluster};
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();

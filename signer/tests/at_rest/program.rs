@@ -153,7 +153,7 @@ fn output_text(output: &Output) -> String {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_signer_waits_for_its_vault_at_the_start() {
     let home = Home::new();
     let vault = TestVault::start();
@@ -177,7 +177,7 @@ fn a_signer_waits_for_its_vault_at_the_start() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_wrong_sealing_key_stops_the_start_and_is_explained() {
     let home = Home::new();
     let vault = TestVault::start();
@@ -192,6 +192,7 @@ fn a_wrong_sealing_key_stops_the_start_and_is_explained() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     let home = Home::new();
     let configuration = home.path("softhsm2.conf");
@@ -265,7 +266,7 @@ fn an_offline_signer_refuses_a_networked_host_before_prompting() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_reseal_can_be_killed_at_any_time() {
     let home = Home::new();
     let vault = TestVault::start();
@@ -451,7 +452,7 @@ fn memory(id: u32) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     if !is_root() {
         // Scanning the signer's memory requires root. Without it, check only that access is denied.

@@ -59,7 +59,7 @@ fn opens(sealer: &Sealer, path: &Path) -> bool {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
     let home = tempfile::tempdir().unwrap();
     let mut vault = TestVault::start();
@@ -85,7 +85,7 @@ fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_wrong_key_and_an_unavailable_key_have_different_errors() {
     let home = tempfile::tempdir().unwrap();
     let vault = TestVault::start();
@@ -110,7 +110,7 @@ fn a_wrong_key_and_an_unavailable_key_have_different_errors() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
     let vault = TestVault::start();
     vault.create_kek("kek");
@@ -133,7 +133,7 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_share_with_any_changed_bit_is_refused() {
     let home = tempfile::tempdir().unwrap();
     let vault = TestVault::start();
@@ -272,7 +272,7 @@ fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn files_can_be_resealed_between_passphrase_token_and_vault() {
     with_hsm("files_can_be_resealed_between_passphrase_token_and_vault", |home| {
         let data = tempfile::tempdir().unwrap();

@@ -114,6 +114,7 @@ fn set_up_signer(root: &Path) -> String {
 }
 
 #[test]
+#[ignore = "needs tpm"]
 fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
     let host = tempfile::tempdir().unwrap();
     let root = host.path();
@@ -142,6 +143,7 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
 }
 
 #[test]
+#[ignore = "needs tpm"]
 fn the_passphrase_file_is_kept_after_a_typo_or_a_tpm_failure() {
     let host = tempfile::tempdir().unwrap();
     let root = host.path();

@@ -45,7 +45,7 @@ fn data_key() -> Secret {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_wrapped_key_opens_with_its_key_and_context_only() {
     let (_running, vault) = external_or_local_vault();
     vault.check_wrapping_key("strongroom-test").unwrap();
@@ -64,7 +64,7 @@ fn a_wrapped_key_opens_with_its_key_and_context_only() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn an_ed25519_key_is_created_once_and_signs() {
     let (running, vault) = external_or_local_vault();
     let name = format!("strongroom-{}", uuid::Uuid::now_v7());
@@ -89,7 +89,7 @@ fn an_ed25519_key_is_created_once_and_signs() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_key_that_vault_could_reveal_or_delete_is_refused() {
     let vault = TestVault::start();
     let client = vault.client();
@@ -124,7 +124,7 @@ fn a_key_that_vault_could_reveal_or_delete_is_refused() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_destroyed_key_opens_nothing() {
     let vault = TestVault::start();
     vault.must(
@@ -150,7 +150,7 @@ fn a_destroyed_key_opens_nothing() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_client_works_again_when_its_vault_is_back() {
     let mut vault = TestVault::start();
     vault.create_kek("kek");
@@ -175,7 +175,7 @@ fn a_client_works_again_when_its_vault_is_back() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_hanging_vault_is_unavailable_after_the_time_limit() {
     let vault = TestVault::start();
     vault.create_kek("kek");
@@ -189,7 +189,7 @@ fn a_hanging_vault_is_unavailable_after_the_time_limit() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_server_with_another_certificate_gets_no_token() {
     let vault = TestVault::start();
     vault.create_kek("kek");
@@ -209,7 +209,7 @@ fn a_server_with_another_certificate_gets_no_token() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn the_token_file_is_read_for_each_request() {
     let vault = TestVault::start();
     vault.create_kek("kek");
@@ -233,7 +233,7 @@ fn the_token_file_is_read_for_each_request() {
 }
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn a_vault_can_be_reached_over_a_unix_socket() {
     let vault = TestVault::start();
     vault.create_kek("kek");

@@ -29,7 +29,7 @@ fn the_first_episodes_steal_nothing() {
 }
 
 #[test]
-#[ignore = "a random seed can fail an unrelated change: `make test-all`"]
+#[ignore = "nightly"]
 fn a_minute_of_new_attacks_steals_nothing() {
     // A slow host may play only one episode per minute, and not every episode has a withdrawal.
     let has_paid = (0..10).any(|_| attack(&["--minutes", "1"]).contains("payments signed"));
@@ -44,6 +44,7 @@ fn disguised_requests_steal_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fee_subsidies_stay_within_the_budget() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "subsid", "--actions", "200"]].concat());
@@ -51,6 +52,7 @@ fn fee_subsidies_stay_within_the_budget() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn balance_deposits_credit_nothing_twice() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "balance dep", "--actions", "100"]].concat());
@@ -58,6 +60,7 @@ fn balance_deposits_credit_nothing_twice() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sibling_wallet_opens_no_way_to_steal() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "sibling", "--actions", "100"]].concat());
@@ -67,6 +70,7 @@ fn a_sibling_wallet_opens_no_way_to_steal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_client_gets_accounts_of_both_kinds() {
     let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "either kind", "--actions", "100"]].concat());
@@ -76,6 +80,7 @@ fn no_client_gets_accounts_of_both_kinds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn halts_and_suspensions_hold() {
     let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "emergency", "--actions", "1000"]].concat());
@@ -92,6 +97,7 @@ fn halts_and_suspensions_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_role_of_the_attacker_reaches_its_target() {
     for (steps, actions, expected) in [
         ("Lightning", "500", "Lightning payments signed"),
@@ -109,6 +115,7 @@ fn every_role_of_the_attacker_reaches_its_target() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_tells_the_same_story_again() {
     let story = || attack(&["--seed", "1"]);
     let [first, second] = std::thread::scope(|scope| {

@@ -20,6 +20,7 @@ use strongroom_store_testkit::{append_payloads, long_payload};
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil, postgres"]
 fn a_standby_server_takes_over_and_finishes_payments() {
     let cluster = Cluster::start();
     let location = cluster.database();
@@ -217,6 +218,7 @@ fn kill_in_the_middle(mut command: Command, reached: impl Fn() -> u64) -> u64 {
 }
 
 #[test]
+#[ignore = "e2e"]
 fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = Cluster::start();

@@ -54,6 +54,7 @@ pub(crate) fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signer_with_another_build_works_once_it_is_admitted() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);

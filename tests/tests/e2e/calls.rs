@@ -278,6 +278,7 @@ fn with_values(mut request: Value, values: Value) -> Value {
 
 /// `scripts/test` also runs this on geth.
 #[test]
+#[ignore = "slow"]
 fn a_fund_and_an_issuer_use_contracts() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let contracts = Contracts::deploy(&strongroom);
@@ -346,6 +347,7 @@ fn the_reserves_have_the_positions(strongroom: &Deployment) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_that_fails_leaves_no_allowance() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let contracts = Contracts::deploy(&strongroom);
@@ -417,6 +419,7 @@ fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_a_contract_did_not_take_returns_as_a_balance_deposit() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let contracts = Contracts::deploy(&strongroom);

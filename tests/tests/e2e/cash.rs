@@ -40,7 +40,7 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
 }
 
 #[test]
-#[ignore = "needs bchd, which takes minutes to build: make test-all"]
+#[ignore = "needs bchd"]
 fn a_full_node_of_bitcoin_cash_accepts_payments() {
     let mut strongroom = Deployment::temporary(Networks::with_bchd());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);

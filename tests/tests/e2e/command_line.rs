@@ -163,6 +163,7 @@ fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil"]
 fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let operator = Shell::initiator(&strongroom);
@@ -297,6 +298,7 @@ fn the_hosts_commands_use_names(strongroom: &Deployment) {
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil"]
 fn governance_changes_need_no_json() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let operator = Shell::initiator(&strongroom);

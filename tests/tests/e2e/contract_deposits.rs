@@ -182,7 +182,7 @@ fn contract_payments_are_attested_credited_and_swept() {
 }
 
 #[test]
-#[ignore = "slow: signs 100 sweeps"]
+#[ignore = "slow; nightly"]
 fn one_transaction_pays_100_clients_with_traces() {
     let (mut strongroom, house) = start(Anvil::start(), true);
     pay_clients(&strongroom, &house, 100, BATCH_GAS, "payment");
@@ -198,7 +198,7 @@ fn one_transaction_pays_100_clients_with_amsterdams_logs() {
 }
 
 #[test]
-#[ignore = "slow: signs 100 sweeps"]
+#[ignore = "slow; nightly"]
 fn one_transaction_pays_100_clients_without_logs_or_traces() {
     let (mut strongroom, house) = start(Anvil::start(), false);
     pay_clients(&strongroom, &house, 100, BATCH_GAS, "balance");

@@ -316,41 +316,43 @@ fn signed_but_not_broadcast(walk: &mut CrashWalk) -> String {
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil"]
 fn a_server_killed_at_any_step_pays_once_on_litecoin() {
     the_server_is_killed_at_every_step(Network::LITECOIN_REGTEST);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_killed_at_any_step_pays_once_on_ethereum() {
     the_server_is_killed_at_every_step(Network::ETHEREUM_DEV);
 }
 
 #[test]
-#[ignore = "the other chains show the same: `make test-all`"]
+#[ignore = "e2e; nightly"]
 fn a_server_killed_at_any_step_pays_once_on_solana() {
     the_server_is_killed_at_every_step(Network::SOLANA_DEVNET);
 }
 
 #[test]
-#[ignore = "the other chains show the same: `make test-all`"]
+#[ignore = "e2e; nightly"]
 fn a_server_killed_at_any_step_pays_once_on_tron() {
     the_server_is_killed_at_every_step(Network::TRON_NILE);
 }
 
 #[test]
-#[ignore = "the other chains show the same: `make test-all`"]
+#[ignore = "e2e; nightly"]
 fn a_server_killed_at_any_step_pays_once_on_cardano() {
     the_server_is_killed_at_every_step(Network::CARDANO_PREPROD);
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_server_killed_at_any_step_pays_once_on_lightning() {
     the_server_is_killed_at_every_step(Network::LIGHTNING_REGTEST);
 }
 
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn a_server_killed_at_any_step_pays_once_on_starknet() {
     the_server_is_killed_at_every_step(Network::STARKNET_DEV);
 }
@@ -395,16 +397,19 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
 }
 
 #[test]
+#[ignore = "e2e"]
 fn a_participant_killed_while_it_signs_signs_nothing_twice() {
     each_signer_is_killed_while_it_signs(Network::LITECOIN_REGTEST, &[0, 1, 2]);
 }
 
 #[test]
+#[ignore = "e2e"]
 fn an_hsm_signer_killed_while_it_signs_signs_nothing_twice() {
     each_signer_is_killed_while_it_signs(Network::ETHEREUM_DEV, &[3]);
 }
 
 #[test]
+#[ignore = "e2e"]
 fn two_of_three_signers_sign_and_one_alone_waits() {
     let mut walk = CrashWalk::start(Network::LITECOIN_REGTEST, 2);
 

@@ -17,6 +17,7 @@ fn signers(story: &Value) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil"]
 fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(NETWORK);

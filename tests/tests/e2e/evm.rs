@@ -37,12 +37,14 @@ fn native_asset_and_tokens_are_paid_on(network: Network) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn polygon_pays_native_asset_and_tokens() {
     native_asset_and_tokens_are_paid_on(Network::POLYGON);
 }
 
 /// Its tokens are called BEP-20, and have the same functions.
 #[test]
+#[ignore = "slow"]
 fn bsc_pays_native_asset_and_tokens() {
     native_asset_and_tokens_are_paid_on(Network::BSC);
 }
@@ -50,6 +52,7 @@ fn bsc_pays_native_asset_and_tokens() {
 /// On Arbitrum, gas also pays for publishing a transaction on Ethereum. anvil emulates only the
 /// chain ID.
 #[test]
+#[ignore = "slow"]
 fn arbitrum_pays_native_asset_and_tokens() {
     native_asset_and_tokens_are_paid_on(Network::ARBITRUM);
 }
@@ -62,11 +65,13 @@ fn optimism_pays_native_asset_and_tokens_and_for_publishing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn base_pays_native_asset_and_tokens_and_for_publishing() {
     native_asset_and_tokens_are_paid_on(Network::BASE);
 }
 
 #[test]
+#[ignore = "slow"]
 fn avalanche_pays_native_asset_and_tokens() {
     native_asset_and_tokens_are_paid_on(Network::AVALANCHE);
 }

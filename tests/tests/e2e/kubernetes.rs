@@ -28,7 +28,7 @@ const SERVERS: [&str; 2] = ["test-server-0", "test-server-1"];
 const WITHDRAWALS_PER_PHASE: usize = 3;
 
 #[test]
-#[ignore = "needs root and Kubernetes: `make test-all`"]
+#[ignore = "needs helm"]
 fn the_chart_pays_each_withdrawal_once_while_active_pods_are_deleted() {
     if std::env::var_os("STRONGROOM_CLUSTER").is_none() {
         return run_again_beside_a_cluster();

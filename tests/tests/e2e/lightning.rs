@@ -90,7 +90,7 @@ fn await_cover(strongroom: &Deployment, cover: &Custody, available: u128) {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
@@ -111,7 +111,7 @@ fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     const REFILL: u128 = 60_000_000;
     const CHANNEL: u128 = 50_000_000;
@@ -168,7 +168,7 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
     let (mut strongroom, _, custody) = start();
     let auto_approvers = AutoApprovers::start(&strongroom);
@@ -187,7 +187,7 @@ fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_client_pays_another_clients_invoice_and_lnd_sends_nothing() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
@@ -204,7 +204,7 @@ fn a_client_pays_another_clients_invoice_and_lnd_sends_nothing() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
@@ -251,7 +251,7 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_held_lightning_payment_is_made_once_despite_kills() {
     let (mut strongroom, _, custody) = start();
     let (_, _, max_fee) = amounts(NETWORK);
@@ -301,7 +301,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_force_closed_channel_changes_no_clients_balance() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
@@ -335,7 +335,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_payment_that_the_node_cannot_make_says_why() {
     // The last order may take effect until ten minutes after its end.
     const ENDS_WITHIN: Duration = Duration::from_mins(15);
@@ -371,7 +371,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
 }
 
 #[test]
-#[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
+#[ignore = "needs lightning"]
 fn a_gate_refuses_to_work_with_an_older_copy_of_lnds_data() {
     let (mut strongroom, _, custody) = start();
     let node = &mut strongroom.networks.lightning_mut().ours;

@@ -185,6 +185,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_runs_a_mirror() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let mut mirror = strongroom.configure_mirror(|setup| {

@@ -60,7 +60,7 @@ fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
 }
 
 #[test]
-#[ignore = "needs the OpenTelemetry Collector's receiver, which takes minutes to build: `make test-all`"]
+#[ignore = "needs otlp"]
 fn the_collectors_otlp_receiver_decodes_a_trace() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
@@ -72,7 +72,7 @@ fn the_collectors_otlp_receiver_decodes_a_trace() {
 }
 
 #[test]
-#[ignore = "needs Prometheus and Alertmanager: `make test-all`"]
+#[ignore = "needs prometheus"]
 fn prometheus_evaluates_all_rules_and_pages_through_alertmanager() {
     let cluster = Cluster::start();
     let mut strongroom = Deployment::temporary_with_new_genesis(

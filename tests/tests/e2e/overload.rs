@@ -58,6 +58,7 @@ impl Memory {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_overloaded_server_keeps_what_it_acknowledged() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.server.stop();

@@ -133,6 +133,7 @@ fn claim_as_attacker(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &W
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_log_goes_on_with_new_keys() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);

@@ -124,6 +124,7 @@ pub(super) fn rotate_to(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_litecoin_wallet_moves_to_its_successor_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     rotate(&mut strongroom, Network::LITECOIN_REGTEST);
@@ -131,6 +132,7 @@ fn a_litecoin_wallet_moves_to_its_successor_despite_kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_ethereum_wallet_moves_to_its_successor_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     rotate(&mut strongroom, Network::ETHEREUM_DEV);

@@ -11,6 +11,7 @@ const OTHER: Network = Network::POLYGON;
 const MISDIRECTED: u128 = 250_000_000;
 
 #[test]
+#[ignore = "slow"]
 fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     let other_evm = vec![Anvil::start_as(OTHER)];
     let mut strongroom =

@@ -23,6 +23,7 @@ const SOAK: Soak = Soak {
 };
 
 #[test]
+#[ignore = "slow"]
 fn a_storm_of_failures_delays_withdrawals_and_loses_none() {
     let root = tempfile::tempdir().unwrap();
     let report = SOAK.run(root.path());

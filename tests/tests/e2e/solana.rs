@@ -24,12 +24,13 @@ enum Blocks {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_ledger_has_what_payments_of_sol_cost() {
     pay_sol(Networks::with_solana());
 }
 
 #[test]
-#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+#[ignore = "needs solana"]
 fn sol_is_paid_on_a_real_validator() {
     pay_sol(Networks::with_solana_validator());
 }
@@ -66,7 +67,7 @@ fn tokens_and_sol_are_credited_swept_and_withdrawn() {
 }
 
 #[test]
-#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+#[ignore = "needs solana"]
 fn tokens_are_paid_on_a_real_validator() {
     collect_and_pay_tokens(Networks::with_solana_validator(), Blocks::Final);
 }
@@ -114,12 +115,13 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
 /// The mint is like PYUSD's: it could charge transfer fees and call a transfer hook, but does
 /// neither.
 #[test]
+#[ignore = "slow"]
 fn a_payee_who_demands_a_memo_is_paid_once_that_ends() {
     pay_despite_memos(Networks::with_solana());
 }
 
 #[test]
-#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+#[ignore = "needs solana"]
 fn a_demand_for_memos_is_seen_on_a_real_validator() {
     pay_despite_memos(Networks::with_solana_validator());
 }
@@ -173,6 +175,7 @@ fn pay_despite_memos(networks: Networks) {
 
 /// Funds sent there would be lost, because no one has the key of a token account.
 #[test]
+#[ignore = "slow"]
 fn a_payment_to_a_tokens_account_is_refused() {
     let mut strongroom = Deployment::temporary(Networks::with_solana());
     let mint = strongroom.networks.solana().create_token(SPL);
@@ -188,7 +191,7 @@ fn a_payment_to_a_tokens_account_is_refused() {
 
 /// The client depends on the codes and texts of these responses.
 #[test]
-#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+#[ignore = "needs solana"]
 fn a_real_validator_refuses_to_pay_twice() {
     let mut strongroom = Deployment::temporary(Networks::with_solana_validator());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);

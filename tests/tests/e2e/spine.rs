@@ -184,6 +184,7 @@ fn assert_no_secret_was_shown(seen: &BTreeSet<Vec<u8>>, heard: &[String], canari
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil, bitcoin"]
 fn one_withdrawal_on_each_chain_from_request_to_proof() {
     let processes = ProcessList::watch();
     let mut heard = Vec::new();

@@ -26,7 +26,7 @@ fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
 }
 
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, max_fee) = amounts(NETWORK);
@@ -75,7 +75,7 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
 
 /// The key is in an HSM.
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn a_reverted_starknet_payment_costs_only_its_fee() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, max_fee) = amounts(NETWORK);

@@ -166,6 +166,7 @@ fn an_item_is_deposited_swept_and_withdrawn(code: &str, id: &str, units: Option<
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_erc_721_item_is_deposited_swept_and_withdrawn() {
     // 2^256 - 1 is the longest number.
     let highest = "115792089237316195423570985008687907853269984665640564039457584007913129639935";
@@ -173,6 +174,7 @@ fn an_erc_721_item_is_deposited_swept_and_withdrawn() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn erc_1155_units_are_deposited_swept_and_withdrawn() {
     an_item_is_deposited_swept_and_withdrawn(SWORDS, "erc1155#12", Some(500));
 }

@@ -17,7 +17,7 @@ fn ed25519_log_key(strongroom: &Deployment) -> String {
 }
 
 #[test]
-#[ignore = "needs litewitness, which takes minutes to build: `make test-all`"]
+#[ignore = "needs transparency"]
 fn a_withdrawal_is_signed_on_a_cosignature_of_litewitness() {
     const NAME: &str = "regulator.example/litewitness";
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -45,7 +45,7 @@ fn a_withdrawal_is_signed_on_a_cosignature_of_litewitness() {
 }
 
 #[test]
-#[ignore = "needs Tessera's fsck, which takes minutes to build: `make test-all`"]
+#[ignore = "needs transparency"]
 fn tesseras_fsck_verifies_full_and_partial_tiles() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let client = strongroom.desk.initiator();

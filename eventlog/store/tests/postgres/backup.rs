@@ -19,6 +19,7 @@ async fn check_backup(url: &str, before: &Acknowledged) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_dump_under_load_restores_into_a_fresh_database() {
     let url = shared().database();
     let mut writer = Writer::start(&url, "writer");
@@ -42,6 +43,7 @@ async fn a_dump_under_load_restores_into_a_fresh_database() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_base_backup_under_load_starts_as_a_standalone_server() {
     let url = shared().database();
     let mut writer = Writer::start(&url, "writer");

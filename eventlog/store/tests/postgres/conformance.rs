@@ -19,17 +19,20 @@ async fn fresh(options: &StoreOptions) -> PostgresLog {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn postgres_conforms() {
     suite(async || fresh(&StoreOptions::default()).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn postgres_conforms_with_batch_size_one() {
     let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
     suite(async || fresh(&options).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn postgres_conforms_with_cached_entries() {
     let cache_appended_for = std::time::Duration::MAX;
     let options = StoreOptions { cache_appended_for, ..StoreOptions::default() };
@@ -38,6 +41,7 @@ async fn postgres_conforms_with_cached_entries() {
 
 /// The key-value store lives in the log's database, and the read-only role cannot access it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn key_values_are_stored_in_the_logs_database() {
     let cluster = Cluster::start();
     let url = cluster.database();
@@ -59,6 +63,7 @@ async fn key_values_are_stored_in_the_logs_database() {
 /// Payloads are hashed, so PostgreSQL must not normalize their whitespace, numbers, escapes or
 /// duplicate keys.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs postgres"]
 async fn payloads_are_stored_verbatim_and_invalid_json_is_rejected() {
     let log = fresh(&StoreOptions::default()).await;
     let payloads: [&[u8]; 5] = [
@@ -84,6 +89,7 @@ async fn payloads_are_stored_verbatim_and_invalid_json_is_rejected() {
 
 /// Consumers that use the `postgres-es` crate read this view.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs postgres"]
 async fn a_view_numbers_the_events_of_each_stream() {
     let url = shared().database();
     let log = open(&url).await;
@@ -104,6 +110,7 @@ async fn a_view_numbers_the_events_of_each_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs postgres"]
 async fn a_page_ends_with_the_record_that_fills_it() {
     let log = fresh(&StoreOptions::default()).await;
     for _ in 0..8 {
@@ -119,6 +126,7 @@ async fn a_page_ends_with_the_record_that_fills_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs postgres"]
 async fn a_url_opens_as_a_log_and_for_audit() {
     let location: LogLocation = shared().database().parse().unwrap();
     let log = location.open(&StoreOptions::default()).await.unwrap();
@@ -131,6 +139,7 @@ async fn a_url_opens_as_a_log_and_for_audit() {
 
 /// The batch size is 1, so duplicates must be detected across commits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn concurrent_appends_with_one_idempotency_key_apply_once() {
     let log = fresh(&StoreOptions { batch: 1, ..StoreOptions::default() }).await;
     for number in 0..20 {
@@ -153,6 +162,7 @@ async fn concurrent_appends_with_one_idempotency_key_apply_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn appends_queued_during_a_commit_share_the_next_one() {
     let url = shared().database();
     let log = open(&url).await;

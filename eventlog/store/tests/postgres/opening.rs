@@ -33,6 +33,7 @@ async fn assert_refused(url: &str, reason: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_server_that_can_lose_a_commit_is_refused() {
     let cluster = Cluster::start();
     let url = cluster.database();
@@ -71,6 +72,7 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_least_privilege_role_can_write_the_log() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE owner LOGIN CREATEROLE");
@@ -93,6 +95,7 @@ async fn a_least_privilege_role_can_write_the_log() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_password_is_accepted_only_from_a_private_file() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE server LOGIN SUPERUSER PASSWORD 'geheim'");
@@ -127,6 +130,7 @@ async fn a_password_is_accepted_only_from_a_private_file() {
 /// Any role that can connect can take the log's advisory lock. PostgreSQL releases it on
 /// disconnect, but a pooler keeps the connection open and would leave the log locked.
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_pooler_is_refused_before_anything_is_locked() {
     let cluster = Cluster::start();
     let url = cluster.database();
@@ -199,6 +203,7 @@ fn escaped(directory: &Path) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_foreign_schema_or_unknown_format_is_reported() {
     let url = shared().database();
     shared().sql(database(&url), "CREATE SCHEMA strongroom_log");
@@ -223,6 +228,7 @@ async fn a_foreign_schema_or_unknown_format_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn a_log_with_a_corrupt_tail_or_tree_is_not_opened() {
     for change in [
         "tail; DELETE FROM strongroom_log.tail WHERE position = 300",

@@ -38,6 +38,7 @@ fn assert_refused(login: &str, database: &str, sql: &str, reason: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn stored_rows_cannot_be_updated_deleted_or_truncated() {
     let database = closed_log().await;
     for (table, column) in [
@@ -65,6 +66,7 @@ async fn stored_rows_cannot_be_updated_deleted_or_truncated() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn inserts_require_advancing_the_head() {
     let database = closed_log().await;
     let entry = "INSERT INTO strongroom_log.tail VALUES (2, 'e', '{}')";
@@ -81,6 +83,7 @@ async fn inserts_require_advancing_the_head() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn the_head_moves_only_forward_and_only_under_the_lock() {
     let database = closed_log().await;
     let set = |what: &str| format!("UPDATE strongroom_log.head SET {what}");
@@ -116,6 +119,7 @@ async fn the_head_moves_only_forward_and_only_under_the_lock() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn advancing_the_head_requires_exactly_the_matching_entries() {
     let database = closed_log().await;
     let entry = |position: u32| {
@@ -151,6 +155,7 @@ async fn advancing_the_head_requires_exactly_the_matching_entries() {
 /// The role that writes the log has no direct write access to the tables, and its functions require
 /// the lock.
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn the_sequencer_role_writes_only_through_its_functions() {
     let database = closed_log().await;
     let sequencer = "SET ROLE strongroom_sequencer;";
@@ -181,6 +186,7 @@ async fn the_sequencer_role_writes_only_through_its_functions() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn the_reader_role_is_read_only_and_other_roles_have_no_access() {
     let database = closed_log().await;
     shared().sql(
@@ -215,6 +221,7 @@ async fn the_reader_role_is_read_only_and_other_roles_have_no_access() {
 
 /// A superuser can disable the triggers, but an audit then detects the tampering.
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn tampering_with_triggers_disabled_is_detected() {
     for (change, expected) in [
         ("UPDATE strongroom_log.tail SET payload = '[1]' WHERE position = 2", "payload"),
@@ -238,6 +245,7 @@ async fn tampering_with_triggers_disabled_is_detected() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn refused_attempts_do_not_stop_the_log() {
     let url = shared().database();
     let log = open(&url).await;

@@ -25,6 +25,7 @@ fn new_value() -> Vec<KeyValueChange> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_multi_host_url_requires_exactly_one_primary() {
     let primary = Cluster::start();
     let url = primary.database();
@@ -70,6 +71,7 @@ async fn cancel_replication_wait<T>(cluster: &Cluster, commit: impl Future<Outpu
 /// If the wait for a replica is canceled, PostgreSQL commits locally and only emits a warning. A
 /// failover could lose that commit, so it must not be acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_commit_whose_replication_wait_was_canceled_is_not_acknowledged() {
     let cluster = Cluster::start();
     let url = cluster.database();

@@ -10,6 +10,7 @@ use crate::writer::{Acknowledged, Writer, check};
 
 /// Each kill stops the writer's log, so every round starts a new writer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn the_log_reopens_intact_after_its_server_is_killed() {
     let cluster = Cluster::start();
     let url = cluster.database();

@@ -20,6 +20,7 @@ async fn sealed_log() -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn pages_span_segments_and_the_tail() {
     let url = sealed_log().await;
     assert_eq!(shared().sql(database(&url), SEGMENT_ENDS), "256,512");
@@ -38,6 +39,7 @@ async fn pages_span_segments_and_the_tail() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn large_entries_get_short_segments_and_pages() {
     let url = shared().database();
     let log = open(&url).await;
@@ -50,6 +52,7 @@ async fn large_entries_get_short_segments_and_pages() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn an_entry_is_never_replaced_or_duplicated_by_sealing() {
     let url = sealed_log().await;
     let insert = |rows: &str| {
@@ -72,6 +75,7 @@ async fn an_entry_is_never_replaced_or_duplicated_by_sealing() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn tampering_with_a_segment_is_detected() {
     for change in [
         "UPDATE strongroom_log.segments SET payloads[7] = '[1]'",

@@ -14,6 +14,7 @@ use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_second_sequencer_is_refused_while_the_first_is_open() {
     let url = shared().database();
     let log = open(&url).await;
@@ -28,6 +29,7 @@ async fn a_second_sequencer_is_refused_while_the_first_is_open() {
 
 /// The writer's session must stay alive even if requests keep arriving but nothing is committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_log_stays_open_while_all_requests_are_refused() {
     let log = open(&shared().database()).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -42,6 +44,7 @@ async fn a_log_stays_open_while_all_requests_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn the_standby_takes_over_when_the_active_writer_is_killed() {
     let url = shared().database();
     let mut acknowledged = Acknowledged::new();
@@ -64,6 +67,7 @@ async fn the_standby_takes_over_when_the_active_writer_is_killed() {
 /// The old writer is frozen with SIGSTOP and never disconnects. PostgreSQL's idle timeout ends its
 /// session, which releases the lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
     let url = shared().database();
     let mut old = Writer::start(&url, "old");
@@ -85,6 +89,7 @@ async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
 /// The log stays stopped after losing its session, because the last commit may or may not have
 /// succeeded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn a_lost_session_stops_the_log_permanently() {
     let url = shared().database();
     let log = open(&url).await;
@@ -106,6 +111,7 @@ async fn a_lost_session_stops_the_log_permanently() {
 
 /// Simulates a failover that the old session survives, by incrementing the token underneath it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs postgres"]
 async fn an_old_fencing_token_cannot_write() {
     let url = shared().database();
     let log = open(&url).await;

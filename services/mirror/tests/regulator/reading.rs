@@ -92,6 +92,7 @@ impl Mirror {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_result_for_an_earlier_entry_is_the_one_given_then() {
     let now = Mirror::new();
     for size in [now.pairs.len() / 3, now.pairs.len() * 2 / 3] {
@@ -111,6 +112,7 @@ fn a_result_for_an_earlier_entry_is_the_one_given_then() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_result_names_the_log_that_it_is_computed_from() {
     let mirror = Mirror::new();
     let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
@@ -128,6 +130,7 @@ fn a_result_names_the_log_that_it_is_computed_from() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_book_transfer_changes_positions_and_is_among_the_movements() {
     let mirror = Mirror::supervising(scenario::sample_with_book_transfer().entries);
     let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
@@ -163,6 +166,7 @@ fn a_lightning_nodes_balance_covers_nothing() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn own_funds_are_apart_from_what_clients_are_owed() {
     let mut ledger = scenario::sample();
     scenario::move_to_house(&mut ledger, 200_000);
@@ -180,6 +184,7 @@ fn own_funds_are_apart_from_what_clients_are_owed() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_rewound_or_forked_log_is_reported_and_changes_no_result() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
@@ -200,6 +205,7 @@ fn a_rewound_or_forked_log_is_reported_and_changes_no_result() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn nothing_of_another_log_or_of_a_corrupt_one_is_stored() {
     let mut mirror = Mirror::new();
     let mut corrupt = mirror.pairs.clone();
@@ -213,6 +219,7 @@ fn nothing_of_another_log_or_of_a_corrupt_one_is_stored() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn each_row_has_a_receipt_that_outsiders_can_verify() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
@@ -240,6 +247,7 @@ fn each_row_has_a_receipt_that_outsiders_can_verify() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_checkpoint_beyond_the_served_log_is_kept_as_evidence() {
     let mirror = Mirror::new();
     let file = mirror.directory.path().join("checkpoint");
@@ -256,6 +264,7 @@ fn a_checkpoint_beyond_the_served_log_is_kept_as_evidence() {
 
 /// A malicious server can hide new entries, but not that the last cosignature is old.
 #[test]
+#[ignore = "needs postgres"]
 fn the_status_says_when_witnesses_last_saw_the_log() {
     let mirror = Mirror::new();
     let note = cosigned(tree_head(&mirror.pairs), [1, 2, 3]);
@@ -275,6 +284,7 @@ fn the_status_says_when_witnesses_last_saw_the_log() {
 
 /// The test writes the screening results itself, because this institution has no compliance server.
 #[test]
+#[ignore = "needs postgres"]
 fn each_movement_shows_the_newest_result_of_each_check() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
@@ -305,6 +315,7 @@ fn each_movement_shows_the_newest_result_of_each_check() {
 
 /// It could keep the database locked.
 #[test]
+#[ignore = "needs postgres"]
 fn a_pooler_is_refused() {
     let pooler = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("postgres://ana@{}/custody?sslmode=disable", pooler.local_addr().unwrap());
@@ -323,6 +334,7 @@ fn a_pooler_is_refused() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn analysts_understand_everything_and_can_change_nothing() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);

@@ -86,6 +86,7 @@ async fn mail_alert(home: &ServerHome, server: &Running) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn an_approver_gets_a_link_and_nothing_secret() {
     let home = ServerHome::new();
     let identity = rcgen::generate_simple_self_signed([ELSEWHERE.to_owned()]).unwrap();
@@ -120,6 +121,7 @@ async fn an_approver_gets_a_link_and_nothing_secret() {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn links_lead_to_the_approval_origin() {
     let home = ServerHome::new();
     home.agree(vec![strongroom_domain::governance::UserChange::ChangeApprovalOrigins {
@@ -136,6 +138,7 @@ async fn links_lead_to_the_approval_origin() {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn forty_requests_during_a_pause_become_one_message() {
     let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
@@ -167,6 +170,7 @@ async fn forty_requests_during_a_pause_become_one_message() {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn a_compliance_officer_hears_of_a_held_deposit() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
@@ -207,6 +211,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn a_refused_address_raises_an_alert_and_blocks_no_other_recipient() {
     let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
@@ -225,6 +230,7 @@ async fn a_refused_address_raises_an_alert_and_blocks_no_other_recipient() {
 }
 
 #[tokio::test]
+#[ignore = "needs aiosmtpd"]
 async fn a_message_waits_while_the_mail_server_lacks_tls() {
     let home = ServerHome::new();
     let plain = MailServer::start(ELSEWHERE, &[]).await;

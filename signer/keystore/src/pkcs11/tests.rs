@@ -130,6 +130,7 @@ fn needed_waivers<T: std::fmt::Debug>(refusal: Result<T, HsmError>) -> Waivers {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_private_key_cannot_be_read_from_the_token() {
     with_hsm("a_private_key_cannot_be_read_from_the_token", |home| {
         let hsm = open(home);
@@ -149,6 +150,7 @@ fn a_private_key_cannot_be_read_from_the_token() {
 /// A proof of possession signs a digest derived from the challenge, so a caller can't obtain a
 /// signature over a hash of its choice by passing it as the challenge.
 #[test]
+#[ignore = "needs softhsm"]
 fn a_proof_of_possession_is_no_signature_of_its_challenge() {
     with_hsm("a_proof_of_possession_is_no_signature_of_its_challenge", |home| {
         let hsm = open(home);
@@ -160,6 +162,7 @@ fn a_proof_of_possession_is_no_signature_of_its_challenge() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn two_keys_with_one_id_sign_nothing() {
     with_hsm("two_keys_with_one_id_sign_nothing", |home| {
         let hsm = open(home);
@@ -189,6 +192,7 @@ fn two_keys_with_one_id_sign_nothing() {
 
 /// Each signature is verified against the expected public key before it is returned.
 #[test]
+#[ignore = "needs softhsm"]
 fn a_signature_by_another_key_is_not_returned() {
     with_hsm("a_signature_by_another_key_is_not_returned", |home| {
         let hsm = open(home);
@@ -202,6 +206,7 @@ fn a_signature_by_another_key_is_not_returned() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_key_with_another_keys_public_key_is_refused() {
     with_hsm("a_key_with_another_keys_public_key_is_refused", |home| {
         let hsm = open(home);
@@ -221,6 +226,7 @@ fn a_key_with_another_keys_public_key_is_refused() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn more_threads_than_sessions_can_sign() {
     with_hsm("more_threads_than_sessions_can_sign", |home| {
         let hsm = open(home);
@@ -242,6 +248,7 @@ fn more_threads_than_sessions_can_sign() {
 /// Failed attempts to open a token leave the process free to try again, but only one can be open at
 /// a time.
 #[test]
+#[ignore = "needs softhsm"]
 fn a_process_opens_one_token_only() {
     with_hsm("a_process_opens_one_token_only", |home| {
         let wrong = HsmConfig { label: "other".into(), ..settings(home) };
@@ -263,6 +270,7 @@ fn a_process_opens_one_token_only() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_private_key_without_its_public_key_is_missing() {
     with_hsm("a_private_key_without_its_public_key_is_missing", |home| {
         let hsm = open(home);

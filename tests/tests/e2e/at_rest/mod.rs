@@ -25,7 +25,7 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 const SOLANA: Network = Network::SOLANA_DEVNET;
 
 #[test]
-#[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
+#[ignore = "needs vault"]
 fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     let vault = TestVault::start();
     let mut strongroom = Deployment::temporary(Networks::with_solana());

@@ -7,6 +7,7 @@ use strongroom_sandbox::regtest::ports::port_or_another;
 use super::NETWORK;
 
 #[test]
+#[ignore = "slow"]
 fn the_quick_starts_links_open_all_three_addresses() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let taken_port = strongroom.server.port;

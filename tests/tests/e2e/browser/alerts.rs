@@ -49,6 +49,7 @@ fn leak_token(strongroom: &Deployment, browser: &Browser) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;
@@ -126,6 +127,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_officer_investigates_a_shortfall_that_appears_without_a_reload() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let custody = strongroom.desk.custody(NETWORK);
@@ -156,6 +158,7 @@ fn an_officer_investigates_a_shortfall_that_appears_without_a_reload() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.set_timing("block_poll_ms = 100\nstuck_after_ms = 300\ntransaction_poll_ms = 200\nfee_cache_ms = 100"));

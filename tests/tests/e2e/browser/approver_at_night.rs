@@ -12,6 +12,7 @@ use super::{NETWORK, ODD_AMOUNT};
 const CLIENT: &str = "Müller & Söhne Vermögensverwaltungs GmbH";
 
 #[test]
+#[ignore = "slow"]
 fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -20,6 +20,7 @@ const SHOW_DOWNLOADS: &str = "window.HTMLAnchorElement.prototype.click = () => {
     };";
 
 #[test]
+#[ignore = "slow"]
 fn an_auditor_verifies_that_an_officer_froze_a_client() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

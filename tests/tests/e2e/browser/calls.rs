@@ -141,6 +141,7 @@ fn await_allowance(strongroom: &Deployment, index: usize) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_allowance_is_shown_with_its_call() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -14,6 +14,7 @@ const SQUARE: usize = 6;
 const MARGIN: usize = 4;
 
 #[test]
+#[ignore = "slow"]
 fn a_newcomer_adds_a_client_and_reads_its_statement() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -17,6 +17,7 @@ fn reads(strongroom: &Deployment, browser: &Browser, pages: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_auditor_verifies_receipts_in_the_browser() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

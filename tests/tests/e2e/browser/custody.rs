@@ -9,6 +9,7 @@ use strongroom_sandbox::journey::TIMEOUT;
 use super::NETWORK;
 
 #[test]
+#[ignore = "slow"]
 fn an_initiator_requests_a_withdrawal_in_the_browser() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);

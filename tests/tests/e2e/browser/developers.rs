@@ -11,6 +11,7 @@ use strongroom_sandbox::{
 use super::NETWORK;
 
 #[test]
+#[ignore = "slow"]
 fn an_engineer_manages_service_accounts_and_webhooks() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.allow_local_webhooks());

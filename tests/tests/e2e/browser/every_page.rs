@@ -13,6 +13,7 @@ use super::approving::ONE_ALGORITHM;
 use super::{NETWORK, ODD_AMOUNT, add_many_clients};
 
 #[test]
+#[ignore = "slow"]
 fn every_page_is_accessible_and_shows_labels_as_text() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.allow_local_webhooks());

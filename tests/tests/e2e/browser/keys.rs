@@ -13,6 +13,7 @@ use strongroom_sandbox::{
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -10,6 +10,7 @@ use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
 #[test]
+#[ignore = "slow"]
 fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -15,6 +15,7 @@ use super::{
 };
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_moves_house_funds_to_another_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

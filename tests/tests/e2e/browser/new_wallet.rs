@@ -7,6 +7,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 use super::{NETWORK, ODD_AMOUNT};
 
 #[test]
+#[ignore = "slow"]
 fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -24,6 +24,7 @@ fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);

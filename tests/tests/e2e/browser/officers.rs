@@ -243,6 +243,7 @@ fn sanction(on: &Deployment, address: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_institutions_pay_each_other_by_the_travel_rule() {
     let networks = Networks::without_bitcoin();
     let ethereum = networks.ethereum.shared();

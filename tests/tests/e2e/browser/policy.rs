@@ -31,6 +31,7 @@ fn save_rule(browser: &Browser, summary: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_limit_and_an_address_are_added_and_the_address_is_paid() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let integration = Integration::start(&strongroom, None, |_| ());

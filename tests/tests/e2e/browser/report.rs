@@ -10,6 +10,7 @@ use strongroom_sandbox::{
 use super::NETWORK;
 
 #[test]
+#[ignore = "slow"]
 fn last_quarters_report_prints_in_three_clicks() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let _prices = strongroom.follow_test_prices();

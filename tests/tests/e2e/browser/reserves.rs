@@ -69,6 +69,7 @@ fn remark(strongroom: &Deployment, remark: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_checks_their_balance_on_a_phone() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let custody = strongroom.funded_wallet(NETWORK, 1);

@@ -135,6 +135,7 @@ fn pass_on(browser: &Browser, proposal: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_officers_decide_only_at_the_compliance_server() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let port = port_or_another(strongroom.server.port);

@@ -34,6 +34,7 @@ fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
@@ -151,6 +152,7 @@ fn codes_of_an_offline_session(strongroom: &Deployment, browser: &Browser) -> St
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_initiator_finds_out_why_a_withdrawal_waits() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -16,7 +16,7 @@ use identity_provider::IdentityProvider;
 const SIGN_IN: &str = "Sign in with single sign-on";
 
 #[test]
-#[ignore = "takes a minute: `make test-all`"]
+#[ignore = "nightly"]
 fn users_sign_in_at_their_identity_provider_and_act_with_their_passkey() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let ports = [strongroom.server.port, free_port(), free_port()];

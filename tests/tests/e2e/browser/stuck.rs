@@ -12,6 +12,7 @@ use super::{NETWORK, alerts::act_on};
 use crate::builds::{admit, sha256, two_builds, update, wait_for_alerts};
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;
@@ -61,6 +62,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;

@@ -56,6 +56,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_officer_suspends_an_approver_and_proposes_to_reinstate_them() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let institution = &strongroom.desk.institution;

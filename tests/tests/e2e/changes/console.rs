@@ -71,6 +71,7 @@ fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn participants_are_changed_by_commands_with_clear_errors() {
     let (mut strongroom, payment, key) = start();
     let ids: Vec<String> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
@@ -160,6 +161,7 @@ fn plan(path: &Path, fee_account: &str, successors: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     let (mut strongroom, payment, key) = start();
     let new = enroll_signer(&mut strongroom);

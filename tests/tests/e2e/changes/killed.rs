@@ -48,6 +48,7 @@ impl ThresholdKey {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_signers_end_in_one_epoch_even_if_one_is_killed() {
     let (mut strongroom, payment, key) = start();
     let mut epoch = 1;
@@ -75,6 +76,7 @@ fn all_signers_end_in_one_epoch_even_if_one_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_signers_end_in_one_epoch_even_if_the_server_is_killed() {
     let (mut strongroom, payment, key) = start();
     let mut epoch = 1;

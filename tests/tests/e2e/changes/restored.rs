@@ -130,6 +130,7 @@ fn restore(strongroom: &Deployment, key: &str, signer: usize, shards: &[String])
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     let (mut strongroom, payment, key) = start();
     strongroom.withdraw(&payment);

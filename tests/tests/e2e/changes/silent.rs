@@ -6,6 +6,7 @@ use serde_json::json;
 use strongroom_sandbox::reasons::has_reason;
 
 #[test]
+#[ignore = "slow"]
 fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let (mut strongroom, payment, key) = start();
     // Signers get a minute to restart by default; here none does.

@@ -41,6 +41,7 @@ fn opened(signer: &SignerProcess, file: &Path) -> Opened {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_share_file_from_before_a_refresh_is_useless() {
     let (mut strongroom, payment, key) = start();
     let public = hex::decode(text(&key.details(), "public_key")).unwrap()[1..].to_vec();

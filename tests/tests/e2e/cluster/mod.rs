@@ -21,7 +21,7 @@ const WRITES_BEFORE_FAULT: usize = 10;
 const LOST_REQUESTS: usize = 20;
 
 #[test]
-#[ignore = "needs Patroni, and several minutes: `make test-all`"]
+#[ignore = "needs patroni"]
 fn no_failover_loses_or_repeats_a_confirmed_request() {
     let mut patroni = Patroni::start();
     let location = patroni.location();

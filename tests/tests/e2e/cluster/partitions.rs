@@ -22,7 +22,7 @@ struct Site {
 }
 
 #[test]
-#[ignore = "needs Patroni, nftables, and ten minutes: `make test-all`"]
+#[ignore = "needs patroni"]
 fn no_partition_allows_two_writers_or_loses_a_request() {
     let name = "cluster::partitions::no_partition_allows_two_writers_or_loses_a_request";
     Hosts::isolate_test(name, |hosts| {

@@ -12,7 +12,7 @@ use super::WRITES_BEFORE_FAULT;
 use crate::builds::{admit, another_build, sha256, two_builds, wait_for_alerts};
 
 #[test]
-#[ignore = "takes several minutes: `make test-all`"]
+#[ignore = "needs patroni"]
 fn a_rolling_upgrade_loses_no_request_and_pays_nothing_twice() {
     let database = Cluster::start();
     let mut pair = ServerPair::start(&database.database(), |_, _| ());

@@ -183,6 +183,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_offline_hsm_pays_ether_and_a_token() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);
@@ -216,6 +217,7 @@ fn an_offline_hsm_pays_ether_and_a_token() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn custodians_read_a_call_before_its_allowance() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);

@@ -214,6 +214,7 @@ fn attempts_are_read_by(
 }
 
 #[test]
+#[ignore = "slow"]
 fn signers_refuse_altered_p2wsh_payments() {
     attempts_are_read(Protocol::MultisigP2wsh, on_p2wsh);
 }

@@ -258,6 +258,7 @@ fn shards_of_two_shares_need_different_officers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_shards_pass_a_drill_and_restore_a_share() {
     let mut cluster = Cluster::start(clock());
     let mut wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);

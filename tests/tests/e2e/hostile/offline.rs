@@ -35,7 +35,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
     let directory = tempfile::tempdir().unwrap();
     let hsm = Hsm::init(directory.path());
     let mut again = Command::new(env::current_exe().unwrap());
-    again.args([test, "--exact", "--nocapture"]);
+    again.args([test, "--exact", "--include-ignored", "--nocapture"]);
     again.env(TOKEN, hsm.settings()).env("SOFTHSM2_CONF", &hsm.configuration);
     let ran = again.output().unwrap();
     let told = String::from_utf8_lossy(&ran.stdout);

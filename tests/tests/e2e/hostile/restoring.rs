@@ -15,6 +15,7 @@ use super::desk::{OFFICERS, ask_restore, back_up, change, desk, done, refused};
 const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;

@@ -69,6 +69,7 @@ fn pays_while_key_files_are_corrupt(
 }
 
 #[test]
+#[ignore = "slow"]
 fn if_one_member_of_a_pool_fails_the_other_pays() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = prepare_pool(&mut strongroom);

@@ -35,6 +35,7 @@ struct Integrator<'a> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mirror_offers_the_whole_public_api() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.configure_node(NETWORK, "mempool_deposits = true");

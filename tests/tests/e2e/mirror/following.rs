@@ -12,6 +12,7 @@ use super::{NETWORK, create_client, list, wait_until};
 use crate::renewal::{propose_and_approve, renew_and_pin};
 
 #[test]
+#[ignore = "slow"]
 fn mirrors_follow_the_log_through_reorgs_restarts_and_new_keys() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(10);

@@ -72,6 +72,7 @@ impl Receiver {
 }
 
 #[test]
+#[ignore = "needs softhsm, litecoind, anvil"]
 fn a_deposit_and_a_withdrawal_go_through_a_mirror() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(NETWORK);

@@ -73,7 +73,7 @@ fn create_psbt(node: &Core, wallet: &OfflineWallet, utxo: &Value, destination: &
 }
 
 #[test]
-#[ignore = "needs Bitcoin Core, which takes minutes to build: `make test-all`"]
+#[ignore = "needs bitcoind"]
 fn it_cosigns_our_psbts_and_we_cosign_its() {
     let node = &Core::bitcoind();
     let destination = node.new_address();
@@ -103,7 +103,7 @@ fn it_cosigns_our_psbts_and_we_cosign_its() {
 }
 
 #[test]
-#[ignore = "needs Bitcoin Core, which takes minutes to build: `make test-all`"]
+#[ignore = "needs bitcoind"]
 fn it_recovers_funds_from_the_descriptor_and_two_mnemonics() {
     let node = &Core::bitcoind();
     let destination = node.new_address();

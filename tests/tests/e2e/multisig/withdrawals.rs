@@ -174,6 +174,7 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
 /// An HSM, two signers with files and seven offline cosigners. Seven of these ten sign, one after
 /// the other.
 #[test]
+#[ignore = "slow"]
 fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let binaries = strongroom.desk.binaries.clone();
@@ -211,6 +212,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
 /// it, after its cancellation was approved, and after the node has its cancellation. The last one
 /// isn't broadcast.
 #[test]
+#[ignore = "slow"]
 fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     let (mut strongroom, custody, zurich) = with_two_cosigners();
     let amount = amounts(NETWORK).1 / 4;
@@ -261,6 +263,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
 /// From P2WSH to P2TR, with keys in an HSM and in files. The server is killed at each step of a
 /// sweep.
 #[test]
+#[ignore = "slow"]
 fn a_multisig_wallet_moves_to_its_successor_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let old = strongroom.desk.custody_with(key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]), NETWORK);

@@ -71,7 +71,7 @@ async fn outputs_with_cashtokens_are_ignored() {
 
 /// bchd's JSON shows such an output as plain coins.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs bchd, which takes minutes to build: make test-all"]
+#[ignore = "needs bchd"]
 async fn cashtokens_are_ignored_in_the_blocks_of_bchd() {
     let node = Btcd::bchd();
     let client = node.client();

@@ -51,7 +51,7 @@ fn the_observer_signs_only_what_is_true_on_bitcoin_cash() {
 }
 
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn the_observer_signs_only_what_is_true_on_starknet() {
     run_scenario(Networks::with_starknet(), &[Network::STARKNET_DEV]);
 }

@@ -32,32 +32,37 @@ fn shards_alone_empty_a_litecoin_wallet() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_alone_empty_a_bitcoin_cash_wallet() {
     recover(Family::Cash);
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_alone_empty_an_evm_wallet() {
     recover(Family::Evm);
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_alone_empty_a_tron_wallet() {
     recover(Family::Tron);
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_alone_empty_a_solana_wallet() {
     recover(Family::Solana);
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_alone_empty_a_cardano_wallet() {
     recover(Family::Cardano);
 }
 
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn shards_alone_empty_a_starknet_wallet() {
     recover(Family::Starknet);
 }

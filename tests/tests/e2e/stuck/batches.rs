@@ -98,17 +98,20 @@ fn ten_payees_share_a_transaction_on_litecoin() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_payees_share_a_transaction_on_bitcoin() {
     let networks = Networks::start();
     ten_payees_share_a_transaction(networks, Network::BITCOIN_REGTEST);
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_payees_share_a_transaction_on_cardano() {
     ten_payees_share_a_transaction(Networks::with_cardano(), Network::CARDANO_PREPROD);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quorum_cancels_a_batch_for_all_members() {
     let network = Network::LITECOIN_REGTEST;
     let (strongroom, payments) = with_batches(network);
@@ -131,6 +134,7 @@ fn a_quorum_cancels_a_batch_for_all_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     let network = Network::LITECOIN_REGTEST;
     let (strongroom, payments) = with_batches(network);
@@ -153,6 +157,7 @@ fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let network = Network::LITECOIN_REGTEST;
     let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 3);

@@ -130,6 +130,7 @@ fn assert_confirms_with(strongroom: &Deployment, transfer: &str, child: usize, a
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
     let (strongroom, payments) = start(Networks::with_rbf(), NETWORK, 1);
     let transfer = pinned_with_child(&strongroom, &payments[0], RAISED);
@@ -145,6 +146,7 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
 
 /// This is litecoind's default.
 #[test]
+#[ignore = "slow"]
 fn if_the_node_refuses_replacements_the_first_child_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
     let transfer = pinned_with_child(&strongroom, &payments[0], 3 * CHEAP);

@@ -16,6 +16,7 @@ const EXPIRED_ON_CARDANO: u32 = 3 * 3_600;
 /// The test node's clock is three hours behind, so to the signers each of its transactions expired
 /// long ago, and they sign the next without waiting.
 #[test]
+#[ignore = "slow"]
 fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
     let network = Network::TRON_NILE;
     let (strongroom, payments) = start(Networks::with_tron(), network, 1);
@@ -52,6 +53,7 @@ fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_canceled_cardano_payment_spends_its_utxos() {
     let network = Network::CARDANO_PREPROD;
     let (strongroom, payments) = start(Networks::with_cardano(), network, 2);

@@ -19,6 +19,7 @@ fn only_fan_out(strongroom: &Deployment, custody: &Custody) -> String {
 
 /// This is the worst case: a withdrawal already has the UTXO, and the others queue behind it.
 #[test]
+#[ignore = "slow"]
 fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
     let network = Network::LITECOIN_REGTEST;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -48,6 +49,7 @@ fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_cardano_wallet_fans_out() {
     let network = Network::CARDANO_PREPROD;
     let mut strongroom = Deployment::temporary(Networks::with_cardano());

@@ -25,7 +25,7 @@ fn pay_while_prices_rise(strongroom: &Deployment, payment: &Payment) -> String {
 }
 
 #[test]
-#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+#[ignore = "needs starknet"]
 fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let network = Network::STARKNET_DEV;
     let (strongroom, payments) = start(Networks::with_starknet(), network, 1);

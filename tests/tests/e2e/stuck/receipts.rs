@@ -11,6 +11,7 @@ use super::start;
 const EXPIRED: u32 = 151;
 
 #[test]
+#[ignore = "slow"]
 fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let network = Network::SOLANA_DEVNET;
     let (strongroom, payments) = start(Networks::with_solana(), network, 1);

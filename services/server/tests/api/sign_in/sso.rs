@@ -92,6 +92,7 @@ async fn count(home: &ServerHome, server: &Running, kind: &str) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn a_compromised_provider_only_reads() {
     let home = ServerHome::new();
     empower_ada(&home);
@@ -159,6 +160,7 @@ async fn a_compromised_provider_only_reads() {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn a_response_works_once_and_only_for_its_own_sign_in() {
     let home = ServerHome::new();
     let (_provider, settings) = provider(&home, &Value::Null);
@@ -198,6 +200,7 @@ async fn a_response_works_once_and_only_for_its_own_sign_in() {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn only_users_whom_a_quorum_has_admitted_sign_in() {
     let home = ServerHome::new();
     empower_ada(&home);
@@ -238,6 +241,7 @@ async fn only_users_whom_a_quorum_has_admitted_sign_in() {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn required_single_sign_on_leaves_no_other_way_in() {
     let home = ServerHome::new();
     let [of_ada, of_bob] = ["ada", "bob"].map(|name| home.invite(name));
@@ -291,6 +295,7 @@ async fn required_single_sign_on_leaves_no_other_way_in() {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn a_provider_can_rotate_its_key_but_not_break_the_protocol() {
     let home = ServerHome::new();
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
@@ -336,6 +341,7 @@ async fn a_provider_can_rotate_its_key_but_not_break_the_protocol() {
 }
 
 #[tokio::test]
+#[ignore = "needs oidc"]
 async fn the_logs_have_the_sign_in_but_not_its_code() {
     let home = ServerHome::new();
     let (_provider, settings) = provider(&home, &Value::Null);

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use strongroom_store_testkit::postgres::Cluster;
 
 #[tokio::test]
+#[ignore = "needs postgres"]
 async fn after_a_takeover_nothing_that_ended_works_again() {
     let home = ServerHome::new();
     let [invitation, of_bob] = ["ada", "bob"].map(|name| home.invite(name));

@@ -153,8 +153,12 @@ impl Device {
         let home = tempfile::tempdir().unwrap();
         self.init(home.path());
         let mut test = self.command(env::current_exe().unwrap(), home.path());
-        let printed =
-            succeeds(test.args([&format!("pkcs11::tests::{name}"), "--exact", "--nocapture"]));
+        let printed = succeeds(test.args([
+            &format!("pkcs11::tests::{name}"),
+            "--exact",
+            "--include-ignored",
+            "--nocapture",
+        ]));
         assert!(printed.contains("1 passed"), "no test is called {name}");
     }
 
@@ -183,37 +187,43 @@ fn nss_has_ed25519() -> bool {
 }
 
 #[test]
+#[ignore = "needs nss"]
 fn the_portable_tests_pass_on_nss() {
     Nss.run_portable_tests();
 }
 
 #[test]
-#[ignore = "needs `scripts/install kryoptic`; `make test-all` runs it"]
+#[ignore = "needs kryoptic"]
 fn the_portable_tests_pass_on_kryoptic() {
     Kryoptic.run_portable_tests();
 }
 
 #[test]
+#[ignore = "needs softhsm, nss"]
 fn the_portable_tests_pass_with_the_quirks_of_cloudhsm() {
     CloudHsm.run_portable_tests();
 }
 
 #[test]
+#[ignore = "needs softhsm, nss"]
 fn the_portable_tests_pass_with_the_quirks_of_yubihsm() {
     YubiHsm.run_portable_tests();
 }
 
 #[test]
+#[ignore = "needs softhsm, nss"]
 fn the_portable_tests_pass_with_the_quirks_of_nethsm() {
     NetHsm.run_portable_tests();
 }
 
 #[test]
+#[ignore = "needs softhsm, nss"]
 fn the_portable_tests_pass_with_the_quirks_of_luna() {
     Luna.run_portable_tests();
 }
 
 #[test]
+#[ignore = "needs softhsm, nss"]
 fn a_device_that_repeats_its_nonce_seals_nothing() {
     for device in [ZeroNonce, FixedNonce] {
         device.run("devices::trials_report_what_the_device_supports_and_leave_no_key");
@@ -221,6 +231,7 @@ fn a_device_that_repeats_its_nonce_seals_nothing() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn trials_report_what_the_device_supports_and_leave_no_key() {
     with_hsm("devices::trials_report_what_the_device_supports_and_leave_no_key", |home| {
         let hsm = open(home);
@@ -243,6 +254,7 @@ fn trials_report_what_the_device_supports_and_leave_no_key() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_sealing_key_is_exportable_only_while_the_configuration_says_so() {
     with_hsm("devices::a_sealing_key_is_exportable_only_while_the_configuration_says_so", |home| {
         let sealing_waivers = Waivers::from([ExportableUnderWrap]);

@@ -17,6 +17,7 @@ use super::*;
 use crate::pkcs11::TimedHsm;
 
 #[test]
+#[ignore = "needs softhsm"]
 fn other_keys_sign_after_one_was_destroyed() {
     with_hsm("faults::other_keys_sign_after_one_was_destroyed", |home| {
         let hsm = open(home);
@@ -36,6 +37,7 @@ fn other_keys_sign_after_one_was_destroyed() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_restored_key_signs_without_a_restart() {
     with_hsm("faults::a_restored_key_signs_without_a_restart", |home| {
         let hsm = open(home);
@@ -59,6 +61,7 @@ fn a_restored_key_signs_without_a_restart() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_reconnected_token_signs_without_a_restart() {
     with_hsm("faults::a_reconnected_token_signs_without_a_restart", |home| {
         let hsm = open(home);
@@ -80,6 +83,7 @@ fn a_reconnected_token_signs_without_a_restart() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn the_signer_reconnects_after_a_logout_or_finalize() {
     with_hsm("faults::the_signer_reconnects_after_a_logout_or_finalize", |home| {
         let hsm = open(home);
@@ -101,6 +105,7 @@ fn the_signer_reconnects_after_a_logout_or_finalize() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_corrupt_key_does_not_affect_others() {
     with_hsm("faults::a_corrupt_key_does_not_affect_others", |home| {
         let hsm = open(home);
@@ -135,6 +140,7 @@ const NOBODY: u32 = 65534;
 
 /// Must run as root, because it re-executes itself as an unprivileged user.
 #[test]
+#[ignore = "needs softhsm"]
 fn a_token_on_a_full_disk_signs_but_creates_no_key() {
     with_hsm("faults::a_token_on_a_full_disk_signs_but_creates_no_key", |home| {
         let program = env::current_exe().unwrap();
@@ -159,7 +165,12 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
             let ran = Command::new("setpriv")
                 .args(["--reuid=65534", "--regid=65534", "--clear-groups", "--"])
                 .arg(copy)
-                .args([&format!("pkcs11::tests::{name}"), "--exact", "--nocapture"])
+                .args([
+                    &format!("pkcs11::tests::{name}"),
+                    "--exact",
+                    "--include-ignored",
+                    "--nocapture",
+                ])
                 .env("STRONGROOM_TEST_TOKEN_INSIDE", "1")
                 .output()
                 .expect("setpriv must be installed (Debian: util-linux)");
@@ -185,6 +196,7 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
 
 /// Real HSMs lock the PIN after a few failed logins, so a refused PIN must not be retried.
 #[test]
+#[ignore = "needs softhsm, opensc"]
 fn a_refused_pin_is_retried_only_after_its_file_changed() {
     let name = "faults::a_refused_pin_is_retried_only_after_its_file_changed";
     with_hsm(name, |home| {
@@ -238,6 +250,7 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
 
 /// The refusal is persisted in the `refused-pin` file, so a restart loop can't lock the HSM.
 #[test]
+#[ignore = "needs softhsm, opensc"]
 fn a_refused_pin_is_not_retried_after_a_restart() {
     with_hsm("faults::a_refused_pin_is_not_retried_after_a_restart", |home| {
         write_pin(home, "111111");
@@ -309,6 +322,7 @@ impl Locks {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn calls_share_a_thread_until_one_panics() {
     with_hsm("faults::calls_share_a_thread_until_one_panics", |home| {
         let never = Duration::from_hours(1);
@@ -323,6 +337,7 @@ fn calls_share_a_thread_until_one_panics() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_hanging_token_is_unavailable_until_it_responds_again() {
     let name = "faults::a_hanging_token_is_unavailable_until_it_responds_again";
     with_hsm(name, |home| {
@@ -371,6 +386,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn only_a_connected_token_describes_itself() {
     with_hsm("faults::only_a_connected_token_describes_itself", |home| {
         let hsm = open(home);
@@ -384,6 +400,7 @@ fn only_a_connected_token_describes_itself() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn keep_alive_replaces_dead_sessions() {
     with_hsm("faults::keep_alive_replaces_dead_sessions", |home| {
         let hsm = open(home);
@@ -400,6 +417,7 @@ fn keep_alive_replaces_dead_sessions() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_token_that_is_missing_at_the_start_is_found_later() {
     with_hsm("faults::a_token_that_is_missing_at_the_start_is_found_later", |home| {
         let hsm = open(home);

@@ -7,6 +7,7 @@ use strongroom_chains::DevicePublicKey;
 use strongroom_domain::key::Waiver::{self, ExportableUnderWrap, MultiPurpose, UnprovenOrigin};
 
 #[test]
+#[ignore = "needs softhsm"]
 fn every_kind_of_key_signs_and_is_found_after_a_restart() {
     with_hsm("kinds::every_kind_of_key_signs_and_is_found_after_a_restart", |home| {
         let hsm = open(home);
@@ -73,6 +74,7 @@ fn generate_with(hsm: &HsmToken, id: Uuid, other: &[Attribute]) {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_key_with_other_attributes_is_used_only_with_its_waiver() {
     with_hsm("kinds::a_key_with_other_attributes_is_used_only_with_its_waiver", |home| {
         let hsm = open(home);
@@ -110,6 +112,7 @@ fn a_key_with_other_attributes_is_used_only_with_its_waiver() {
 
 /// An imported key has existed outside the HSM, so it is refused even if it is now non-extractable.
 #[test]
+#[ignore = "needs softhsm"]
 fn an_imported_key_is_used_only_with_a_waiver() {
     with_hsm("kinds::an_imported_key_is_used_only_with_a_waiver", |home| {
         let hsm = open(home);
@@ -148,6 +151,7 @@ fn an_imported_key_is_used_only_with_a_waiver() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn an_exportable_key_signs_only_with_its_waiver() {
     with_hsm("kinds::an_exportable_key_signs_only_with_its_waiver", |home| {
         let hsm = open(home);

@@ -11,6 +11,7 @@ fn secret() -> Secret {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_secret_opens_with_its_own_context_only() {
     with_hsm("wrapping::a_secret_opens_with_its_own_context_only", |home| {
         let hsm = open(home);
@@ -52,6 +53,7 @@ fn a_secret_opens_with_its_own_context_only() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
     with_hsm("wrapping::a_wrapping_key_with_a_shared_label_or_extractable_is_refused", |home| {
         let hsm = open(home);
@@ -84,6 +86,7 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn secrets_open_after_the_token_reconnected() {
     with_hsm("wrapping::secrets_open_after_the_token_reconnected", |home| {
         let hsm = open(home);
@@ -100,6 +103,7 @@ fn secrets_open_after_the_token_reconnected() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_destroyed_wrapping_key_opens_nothing() {
     with_hsm("wrapping::a_destroyed_wrapping_key_opens_nothing", |home| {
         let hsm = open(home);

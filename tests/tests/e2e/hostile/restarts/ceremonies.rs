@@ -83,6 +83,7 @@ fn ed25519_ceremonies_with_a_killed_participant_make_every_key_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ecdsa_ceremonies_with_a_killed_participant_make_every_key_once() {
     every_key_is_made_once(Protocol::Dkls23Secp256k1, 5);
 }

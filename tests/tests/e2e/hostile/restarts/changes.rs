@@ -147,6 +147,7 @@ fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ecdsa_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;

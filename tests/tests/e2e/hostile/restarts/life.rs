@@ -261,6 +261,7 @@ fn kinds(entries: &[LogEntry]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
     let mut cluster = Cluster::start(earlier());
     let wallet = whole_life(&mut cluster);

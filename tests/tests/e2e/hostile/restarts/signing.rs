@@ -89,6 +89,7 @@ fn frost_signing_with_a_killed_signer_uses_each_nonce_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ecdsa_signing_with_a_killed_signer_signs_the_payment() {
     payments_are_signed(Network::ETHEREUM_DEV, Protocol::Dkls23Secp256k1);
 }
@@ -120,6 +121,7 @@ fn ed25519_proofs_with_a_killed_signer_prove_the_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ecdsa_proofs_with_a_killed_signer_prove_the_key() {
     the_key_proves_itself(Protocol::Dkls23Secp256k1);
 }

@@ -306,7 +306,7 @@ fn create_directory(root: &Path) -> PathBuf {
 }
 
 /// Writes a file that only its owner can read, for passphrases and PINs.
-pub(crate) fn write_private(path: &Path, content: impl AsRef<[u8]>) {
+pub fn write_private(path: &Path, content: impl AsRef<[u8]>) {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
     let mut options = std::fs::OpenOptions::new();

@@ -12,6 +12,7 @@
 )]
 
 mod ledger;
+pub mod shares;
 pub mod wallet;
 
 pub use ledger::{LedgerExt, enrollment, ledger_for};

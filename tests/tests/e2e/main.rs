@@ -1,12 +1,11 @@
-//! All tests with real nodes and processes, in one binary so that it is linked only once. If a
-//! required program is missing, the test fails with instructions for installing it.
+//! The tests with real nodes and processes, except for those in `core_e2e`. They are in one binary
+//! so that it is linked only once. If a required program is missing, the test fails with
+//! instructions for installing it.
 
 // cargo doesn't need this attribute, but clippy does: it allows `unwrap` in the fixtures, as in
 // tests.
 #[cfg(test)]
 mod at_rest;
-#[cfg(test)]
-mod backends;
 #[cfg(test)]
 mod browser;
 #[cfg(test)]
@@ -24,15 +23,9 @@ mod cluster;
 #[cfg(test)]
 mod cold;
 #[cfg(test)]
-mod command_line;
-#[cfg(test)]
 mod contract_deposits;
 #[cfg(test)]
-mod crashes;
-#[cfg(test)]
 mod deposits;
-#[cfg(test)]
-mod ecdsa;
 #[cfg(test)]
 mod ed25519;
 #[cfg(test)]
@@ -99,8 +92,6 @@ mod siblings;
 mod soak;
 #[cfg(test)]
 mod solana;
-#[cfg(test)]
-mod spine;
 #[cfg(test)]
 mod starknet;
 #[cfg(test)]

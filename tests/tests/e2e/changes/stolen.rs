@@ -3,7 +3,6 @@
 //! an old one doesn't sign.
 
 use super::{ThresholdKey, start};
-use crate::spine::{Opened, shares};
 use k256::elliptic_curve::{PrimeField as _, sec1::ToEncodedPoint as _};
 use k256::{ProjectivePoint, Scalar};
 use serde_json::json;
@@ -12,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use strongroom_sandbox::deployment::{Deployment, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_signer_testkit::shares::{Opened, open_shares};
 
 /// Combines two Shamir shares (interpolation at 0) and returns the x coordinate of the public key.
 fn key_of(shares: [&Opened; 2]) -> Vec<u8> {
@@ -36,7 +36,8 @@ fn path(signer: &SignerProcess, key: &str, epoch: u64) -> PathBuf {
 
 /// A signer's share of an epoch, decrypted with the signer's passphrase.
 fn opened(signer: &SignerProcess, file: &Path) -> Opened {
-    let opened = shares(signer).into_iter().find(|share| share.file == file);
+    let shares = open_shares(&signer.id, &signer.data, &signer.directory.join("passphrase"));
+    let opened = shares.into_iter().find(|share| share.file == file);
     opened.unwrap_or_else(|| panic!("no {}", file.display()))
 }
 

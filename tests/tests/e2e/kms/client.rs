@@ -3,10 +3,10 @@
 use serde_json::json;
 use strongroom_chains::DevicePublicKey;
 use strongroom_keystore::{Kms, KmsConfig, KmsError};
+use strongroom_sandbox::deployment::write_private;
 use strongroom_secrets::{Secret, WrapError};
 
 use super::moto::Moto;
-use crate::at_rest::write_private;
 
 /// The cases share one moto, which takes seconds to start.
 #[test]
@@ -82,9 +82,9 @@ fn credentials_are_checked_and_reread(moto: &Moto) {
     let kms = moto.client();
     let mut wrong = moto.credentials.clone();
     wrong["SecretAccessKey"] = "wrong".into();
-    write_private(&moto.credentials_file(), &wrong.to_string());
+    write_private(&moto.credentials_file(), wrong.to_string());
     assert!(matches!(kms.secp256k1("strongroom-1"), Err(KmsError::Denied { .. })));
-    write_private(&moto.credentials_file(), &moto.credentials.to_string());
+    write_private(&moto.credentials_file(), moto.credentials.to_string());
     kms.secp256k1("strongroom-1").unwrap();
 
     // The system's CAs load, and none of them issued moto's certificate.

@@ -13,8 +13,7 @@ use std::{
 
 use serde_json::{Value, json};
 use strongroom_keystore::{Kms, KmsConfig};
-
-use crate::at_rest::write_private;
+use strongroom_sandbox::deployment::write_private;
 
 /// A running moto. It exits when its standard input closes, so it can't outlive a killed test.
 pub(super) struct Moto {
@@ -46,7 +45,7 @@ impl Moto {
         let ready = moto.read_line();
         moto.port = ready["port"].as_u64().unwrap();
         moto.credentials = ready["credentials"].clone();
-        write_private(&moto.credentials_file(), &moto.credentials.to_string());
+        write_private(&moto.credentials_file(), moto.credentials.to_string());
         moto
     }
 

@@ -11,8 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{Payment, amounts, fresh_key, text};
-use strongroom_secrets::{Sealer, read_secret};
-use strongroom_signer::shares::ShareName;
+use strongroom_signer_testkit::shares::{Opened, open_shares};
 
 /// A secret to search for in places where it must not appear: where it is stored, and its bytes.
 type Canary = (String, Vec<u8>);
@@ -38,43 +37,15 @@ fn canaries(strongroom: &Deployment) -> Vec<Canary> {
         (path.display().to_string(), secret.into_bytes())
     };
     let mut canaries: Vec<_> = files.iter().map(read).collect();
+    let shares = |signer: &SignerProcess| {
+        open_shares(&signer.id, &signer.data, &signer.directory.join("passphrase"))
+    };
     for Opened { file, share, .. } in strongroom.signers.iter().flat_map(shares) {
         let file = file.display().to_string();
         canaries.push((format!("{file} as hex"), hex::encode(&share).into_bytes()));
         canaries.push((file, share));
     }
     canaries
-}
-
-/// A decrypted key share.
-pub(crate) struct Opened {
-    pub(crate) file: PathBuf,
-    pub(crate) participant: u16,
-    pub(crate) share: Vec<u8>,
-}
-
-/// The shares in a signer's encrypted files.
-pub(crate) fn shares(signer: &SignerProcess) -> Vec<Opened> {
-    let passphrase = read_secret(&signer.directory.join("passphrase")).unwrap();
-    let sealer = Sealer::open(&signer.data, &passphrase).unwrap();
-    let mut files = Vec::new();
-    files_below(&signer.data, &mut files);
-    let mut shares = Vec::new();
-    for path in files {
-        let name = path.file_name().unwrap().to_str().unwrap();
-        let name = name.strip_prefix("share-").and_then(|name| name.strip_suffix(".sealed"));
-        let Some((key, epoch)) = name.and_then(|name| name.rsplit_once('-')) else { continue };
-        let name = ShareName {
-            key: key.parse().unwrap(),
-            signer: signer.id.parse().unwrap(),
-            epoch: epoch.parse().unwrap(),
-        };
-        let protocol = strongroom_domain::key::Protocol::FrostSecp256k1Tr;
-        let opened = name.load(&sealer, &signer.data, protocol).unwrap().share;
-        let share = opened.signing_share().expose().to_vec();
-        shares.push(Opened { file: path, participant: opened.participant(), share });
-    }
-    shares
 }
 
 /// Reads the command lines of all processes every few milliseconds until it is dropped.

@@ -302,7 +302,10 @@ fn the_hosts_commands_use_names(strongroom: &Deployment) {
 fn governance_changes_need_no_json() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let operator = Shell::initiator(&strongroom);
-    crate::at_rest::write_private(&strongroom.root.join("passphrase"), "a long enough passphrase");
+    strongroom_sandbox::deployment::write_private(
+        &strongroom.root.join("passphrase"),
+        "a long enough passphrase",
+    );
     let new_key = |name: &str| {
         let create = ["approval-key", "create", "--out", name, "--passphrase-file", "passphrase"];
         operator.run(&create).trim().to_owned()

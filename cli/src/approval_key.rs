@@ -69,6 +69,11 @@ pub enum OpenApprovalKey {
     Token(Box<HsmApprovalKey>),
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    OpenApprovalKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl OpenApprovalKey {
     /// Returns the public key, in the form used by the governance configuration.
     pub fn public(&self) -> EnrolledKey {

@@ -154,13 +154,18 @@ pub struct ReconcilingItem {
 }
 
 /// Optional inputs that an auditor supplies in addition to the log.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default)]
 pub struct AuditorData {
     /// The epoch's secret, from which the trees of claims are derived.
     pub secret: Option<[u8; 32]>,
     /// The balances according to the auditor's own node, after the block that the epoch names.
     pub balances: Option<Balances>,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    AuditorData: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 /// The balance of each address and asset, in base units.
 pub type Balances = BTreeMap<(Address, Asset), Amount>;

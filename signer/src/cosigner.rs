@@ -55,9 +55,19 @@ pub struct Cosigner {
     curve: Secp256k1<SignOnly>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Cosigner: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// An extended private key that is erased on drop. Copies that the library leaves on the stack are
 /// not.
 struct WipedKey(Xpriv);
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    WipedKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl Drop for WipedKey {
     fn drop(&mut self) {

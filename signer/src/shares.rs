@@ -27,6 +27,11 @@ pub struct StoredShare {
     pub channels: Channels,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    StoredShare: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Identifies a stored share, and determines its file name and encryption context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShareName {

@@ -111,16 +111,6 @@ const CONNECTS: &[&str] = &["tokio", "reqwest", "hyper", "ureq"];
 /// `signer.toml` (decision 0033).
 const CLIENTS: [&str; 2] = ["strongroom-kms", "strongroom-vault"];
 
-/// Code that opens a connection without a library.
-const OPENS: &[&str] = &[
-    "TcpStream::connect",
-    "UnixStream::connect",
-    "UdpSocket",
-    "connect_timeout",
-    "TcpSocket",
-    "rustix::net",
-];
-
 /// The modules of `api/src`. Each may use only the modules after it.
 const API_MODULES: &[&str] = &[
     "connections",
@@ -379,6 +369,7 @@ fn no_crate_links_a_forbidden_one() {
     assert!(wrong.is_empty(), "linked although the design forbids it: {wrong:?}");
 }
 
+/// `signer/clippy.toml` bans the calls that open a connection without such a library.
 #[test]
 fn a_signer_connects_to_its_key_stores_and_to_nothing_else() {
     let mut edges = normal_edges(&metadata());
@@ -389,29 +380,6 @@ fn a_signer_connects_to_its_key_stores_and_to_nothing_else() {
         connecting.is_empty(),
         "a signer links {connecting:?} otherwise than through {CLIENTS:?}"
     );
-
-    let product = |path: &&PathBuf| {
-        let name = shown(path);
-        let of_signer = [
-            "signer/src/",
-            "signer/keystore/src/",
-            "signer/recover/src/",
-            "signer/shards/src/",
-            "common/transport/src/",
-            "common/secrets/src/",
-            "eventlog/format/src/",
-            "domain/src/",
-            "chains/src/",
-        ]
-        .iter()
-        .any(|directory| name.starts_with(directory));
-        of_signer && !name.ends_with("tests.rs") && !name.contains("/tests/")
-    };
-    for path in rust_files().iter().filter(product) {
-        let text = std::fs::read_to_string(path).unwrap();
-        let opened = OPENS.iter().find(|word| text.contains(**word));
-        assert!(opened.is_none(), "{} has {}", shown(path), opened.unwrap());
-    }
 }
 
 fn rust_files() -> Vec<PathBuf> {
@@ -625,54 +593,4 @@ fn a_file_is_named_after_its_subject() {
         |path: &PathBuf| FORBIDDEN_NAMES.contains(&path.file_stem().unwrap().to_str().unwrap());
     let wrong: Vec<_> = rust_files().into_iter().filter(has_no_subject).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
-#[test]
-fn no_secret_type_can_print_or_be_serialized() {
-    for path in rust_files().iter().filter(|path| {
-        let name = shown(path);
-        [
-            "common/secrets/src",
-            "signer/src",
-            "signer/keystore/src",
-            "signer/kms/src",
-            "signer/recover/src",
-            "signer/shards/src",
-            "signer/vault/src",
-        ]
-        .iter()
-        .any(|directory| name.starts_with(directory))
-    }) {
-        let text = std::fs::read_to_string(path).unwrap();
-        for (number, line) in text.lines().enumerate() {
-            let declares = line.contains("struct ") && {
-                let name = line.split("struct ").nth(1).unwrap_or_default();
-                ["Secret", "SecretText", "SigningNonces", "KeyShare", "Pin"].iter().any(|secret| {
-                    name.starts_with(&format!("{secret}("))
-                        || name.starts_with(&format!("{secret} "))
-                })
-            };
-            if declares {
-                let before: Vec<_> = text.lines().take(number).collect();
-                let derives = before.iter().rev().take_while(|line| {
-                    line.trim_start().starts_with('#') || line.trim_start().starts_with("///")
-                });
-                for derive in derives {
-                    let prints = derive.contains("Debug") || derive.contains("Serialize");
-                    assert!(!prints, "{}:{}: {derive}", shown(path), number + 1);
-                }
-            }
-        }
-    }
-}
-
-#[test]
-fn signers_and_the_audit_tool_name_no_planner() {
-    for path in rust_files() {
-        let name = shown(&path);
-        if name.starts_with("signer/src/") || name.starts_with("replay/src/") {
-            let text = std::fs::read_to_string(&path).unwrap();
-            assert!(!text.contains("Planner") && !text.contains("planner("), "{name}");
-        }
-    }
 }

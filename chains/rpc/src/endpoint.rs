@@ -155,6 +155,11 @@ pub(crate) struct Login {
     pub(crate) password: Zeroizing<String>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Login: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 async fn first_line(file: &Path) -> Result<Zeroizing<String>, CredentialsError> {
     let text = tokio::fs::read_to_string(file)
         .await

@@ -18,6 +18,11 @@ pub struct ApiTokenId(String);
 /// so it can't be logged by accident.
 pub struct TokenText(SecretText);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    TokenText: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// An API token's ID and the hash of its secret, which is all that the server needs to verify it.
 pub struct TokenParts {
     /// The ID under which the server stores the token.

@@ -17,6 +17,11 @@ const PUBLIC: &str = "public.json";
 /// A decrypted Ed25519 key with which a user signs approval messages. It is zeroized on drop.
 pub struct ApprovalKey(SigningKey);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    ApprovalKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The public half of an approval key, stored unencrypted in `public.json` in the key's directory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -15,6 +15,11 @@ use zeroize::Zeroizing;
 /// under which the session or invitation is stored.
 pub struct SecretId(SecretText);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    SecretId: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl SecretId {
     /// Generates a secret with the operating system's random number generator.
     pub fn generate() -> Self {

@@ -14,6 +14,11 @@ const NONCE_BYTES: usize = 24;
 /// A key for XChaCha20-Poly1305.
 pub struct DataKey(Secret);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    DataKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl DataKey {
     /// Generates a key with the operating system's random number generator.
     pub fn random() -> Self {

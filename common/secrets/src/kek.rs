@@ -105,6 +105,11 @@ pub enum KeySource {
     External(Arc<dyn KeyEncryption>),
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    KeySource: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl KeySource {
     /// Creates a source from a copy of `passphrase`.
     pub fn passphrase(passphrase: &Secret) -> Self {
@@ -130,6 +135,11 @@ impl KeySource {
 
 /// A key that was derived from a passphrase.
 pub(crate) struct PassphraseKey(DataKey);
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    PassphraseKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 /// Derives [`DATA_KEY`] bytes with Argon2id.
 pub(crate) fn derive(passphrase: &Secret, salt: &Salt) -> Result<Secret, SealError> {
@@ -182,6 +192,11 @@ struct DerivedKey {
     key: Arc<PassphraseKey>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    DerivedKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// A passphrase that stands in for the [`DisposableKeys`] of an HSM or Vault. Users know it, so it
 /// can't be destroyed.
 #[derive(Clone)]
@@ -190,6 +205,11 @@ pub struct WrappingPassphrase {
     /// Caches the most recently used key, because derivation is slow (Argon2id, 64 MiB).
     last_key: Arc<Mutex<Option<DerivedKey>>>,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    WrappingPassphrase: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl WrappingPassphrase {
     /// Takes ownership of the passphrase. Keys are derived on first use.

@@ -93,6 +93,11 @@ pub struct Sealer {
     keys: Vec<Arc<dyn KeyEncryption>>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Sealer: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl Sealer {
     /// Creates a data directory with a new salt. Fails if it already has one.
     pub fn create(directory: &Path, passphrase: &Secret) -> Result<Self, SealError> {

@@ -11,6 +11,11 @@ use crate::memory;
 /// Secret bytes. Only `expose` reads them, so a reviewer can search for that word.
 pub struct Secret(Zeroizing<Vec<u8>>);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Secret: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl Secret {
     /// Takes ownership of `bytes`, and locks their pages in memory if [`harden`](crate::harden)
     /// requires it.
@@ -74,6 +79,11 @@ impl Eq for Secret {}
 
 /// A secret string, such as a passphrase, a PIN or an API token.
 pub struct SecretText(Zeroizing<String>);
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    SecretText: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl SecretText {
     /// Takes ownership of `text`, and locks its pages in memory if [`harden`](crate::harden)

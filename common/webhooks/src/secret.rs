@@ -20,6 +20,10 @@ const MAX_SECRETS: usize = 2;
 #[serde(transparent)]
 pub struct SigningSecret(String);
 
+// It is serialized into the encrypted state.
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(SigningSecret: std::fmt::Debug, std::fmt::Display);
+
 impl SigningSecret {
     /// Generates a secret with the operating system's random number generator.
     pub fn generate() -> Self {
@@ -42,6 +46,11 @@ impl Drop for SigningSecret {
 
 /// An endpoint's one or two decoded signing secrets, newest first.
 pub struct Secrets(Vec<Zeroizing<Vec<u8>>>);
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Secrets: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 /// Why an endpoint's signing secrets couldn't be loaded.
 #[derive(Debug, thiserror::Error)]

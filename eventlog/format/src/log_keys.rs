@@ -18,6 +18,11 @@ pub struct LogKeys {
     ml_dsa_44: SigningKey,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    LogKeys: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The log's name and public keys, which verify its checkpoints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogVerifier {

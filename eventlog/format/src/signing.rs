@@ -43,11 +43,21 @@ pub(crate) struct SigningKey {
     verifier: VerifierKey,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    SigningKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Both key types zeroize themselves on drop, through their crates' `zeroize` feature.
 enum Secret {
     Ed25519(Box<ed25519_dalek::SigningKey>),
     MlDsa44(Box<ml_dsa::SigningKey<MlDsa44>>),
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Secret: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl SigningKey {
     pub(crate) fn new(
@@ -123,6 +133,11 @@ impl Secret {
 
 /// A witness's private key. It can't be printed or serialized, and is zeroized on drop.
 pub struct WitnessKey(SigningKey);
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    WitnessKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl WitnessKey {
     /// Derives an Ed25519 key (`cosignature/v1`, type 0x04).

@@ -23,6 +23,11 @@ const GROUP_AND_OTHERS: u32 = 0o077;
 /// A database password. It is zeroized on drop, and implements neither `Debug` nor `Display`.
 pub struct Password(Zeroizing<String>);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Password: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl Password {
     /// Reads the password from `path`, stripping one trailing newline.
     ///

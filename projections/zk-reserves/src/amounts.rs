@@ -44,6 +44,11 @@ pub(crate) struct Opening {
     pub(crate) blindings: [Scalar; 2],
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Opening: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Why the commitments or range proofs couldn't be created.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum HideError {

@@ -345,6 +345,11 @@ pub struct OpenLogKeys {
     cached_keys: Mutex<Option<Arc<LogKeys>>>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    OpenLogKeys: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Why the log's signing keys can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LogKeyError {

@@ -1,6 +1,8 @@
 //! Runs the `strongroom-signer` binary as a child process with its own directory, and connects to
 //! it over mutual TLS.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

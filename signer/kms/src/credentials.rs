@@ -27,6 +27,11 @@ pub(crate) struct Credentials {
     pub(crate) session_token: Option<SecretText>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Credentials: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The JSON of `aws configure export-credentials`, and of the instance metadata service.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

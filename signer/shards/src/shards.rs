@@ -36,6 +36,11 @@ pub struct Split {
     pub commitment: Vec<Bytes>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Split: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The reason why a share could not be split or rebuilt. It never contains a word of a mnemonic.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -76,6 +76,11 @@ pub struct Custodian {
     pub passphrase: Secret,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Custodian: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Generates a random passphrase for encrypting a signer's files.
 pub fn new_passphrase() -> Secret {
     Secret::random(PASSPHRASE_BYTES)

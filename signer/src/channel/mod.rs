@@ -73,6 +73,11 @@ pub enum MessageError {
 /// zeroized on drop.
 pub struct ChannelKey(Box<Zeroizing<[u8; 32]>>);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    ChannelKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// A participant's X25519 public key, as published in round 1 of a ceremony.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChannelPublicKey(PublicKey);

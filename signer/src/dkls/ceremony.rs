@@ -79,6 +79,11 @@ enum Stage {
     Opened(Box<Opened>),
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Stage: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 struct Committed {
     session: Vec<u8>,
     /// The sum of this participant's fragments: its share, or the offset to its old share.
@@ -90,6 +95,11 @@ struct Committed {
     /// This participant's contribution to the chain code. `None` in a change of shares.
     chain: Option<UniqueKeepDerivationPhase2to3>,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Committed: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 struct Opened {
     session: Vec<u8>,
@@ -104,6 +114,11 @@ struct Opened {
     /// This participant's secrets for each pairwise multiplication setup.
     multiplications: BTreeMap<PartyIndex, KeepInitMulPhase3to4<Secp256k1>>,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Opened: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl Drop for Committed {
     fn drop(&mut self) {

@@ -39,6 +39,11 @@ pub(super) enum StartingShare {
     Joining { party: Box<Party>, public: DklsPublic, helpers: BTreeSet<u16> },
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    StartingShare: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl StartingShare {
     /// Builds the starting state, verifying that `input` fits this participant's role in `plan`.
     pub(super) fn from_input(

@@ -27,6 +27,11 @@ pub(super) struct DklsShare {
     public_key_package: Vec<u8>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    DklsShare: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl DklsShare {
     /// Builds a share, verifying that it is complete and belongs to the key in `package`.
     pub(super) fn new(party: Party, package: PublicKeyPackage) -> Result<Self, RoundError> {

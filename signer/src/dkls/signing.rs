@@ -52,6 +52,11 @@ struct Input {
     data: SignData,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Input: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The per-input state carried from round 1 to round 2.
 type Round1State = (UniqueKeep1to2<Secp256k1>, BTreeMap<PartyIndex, KeepPhase1to2<Secp256k1>>);
 /// The per-input state carried from round 2 to round 3.
@@ -62,6 +67,11 @@ enum Stage {
     Round1(Vec<Round1State>),
     Round2(Vec<Round2State>),
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Stage: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 /// Outgoing messages by receiver: one per input, in input order.
 type Messages<T> = ByParticipant<Vec<T>>;

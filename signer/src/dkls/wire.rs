@@ -32,6 +32,10 @@ pub(super) struct Round1Message {
     pub(super) joiner_data: JoinerData,
 }
 
+// It is serialized to be encrypted for its receiver.
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(Round1Message: std::fmt::Debug, std::fmt::Display);
+
 /// Repair data for a participant that joins without a complete share. The first two variants encode
 /// like an `Option`.
 #[derive(Serialize, Deserialize)]
@@ -90,6 +94,10 @@ pub(super) struct Round3Message {
     pub(super) seed: TransmitInitZeroSharePhase3to4,
     pub(super) multiplication: TransmitInitMulPhase3to4<Secp256k1>,
 }
+
+// It is serialized to be encrypted for its receiver.
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(Round3Message: std::fmt::Debug, std::fmt::Display);
 
 impl Drop for Round3Message {
     fn drop(&mut self) {

@@ -40,6 +40,11 @@ pub(super) enum Ceremony<C: Suite> {
     },
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Ceremony<super::Taproot>: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Converts a library error, blaming the participant that provably caused it, if any.
 fn blame<C: Suite>(plan: &CeremonyPlan, error: &frost_core::Error<C>) -> RoundError {
     explain(&plan.participants, error).into()

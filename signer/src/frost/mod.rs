@@ -88,6 +88,11 @@ struct FrostShare<C: Suite> {
     public_key_package: Vec<u8>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    FrostShare<Taproot>: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl<C: Suite> ThresholdProtocol for Frost<C> {
     fn protocol(&self) -> Protocol {
         C::PROTOCOL

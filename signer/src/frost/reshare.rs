@@ -61,6 +61,11 @@ pub(super) struct Resharing<C: Ciphersuite> {
     state: State<C>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Resharing<super::Taproot>: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The state that a participant keeps while it waits for a round's messages.
 enum State<C: Ciphersuite> {
     Round1 {
@@ -75,6 +80,11 @@ enum State<C: Ciphersuite> {
         deltas: DeltaCommitments<C>,
     },
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    State<super::Taproot>: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 /// Commitments to the deltas, by sending helper and then by receiving helper.
 type DeltaCommitments<C> = BTreeMap<u16, BTreeMap<u16, Point<C>>>;

@@ -38,6 +38,11 @@ struct PayloadSecrets<C: Suite> {
     checksum: Digest,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    PayloadSecrets<super::Taproot>: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Hashes a payload's secrets to detect memory corruption. A partial signature made after a bit
 /// flip would leak the value of that bit, so it must not be sent.
 fn checksum<C: Suite>(key_package: &KeyPackage<C>, nonces: &round1::SigningNonces<C>) -> Digest {

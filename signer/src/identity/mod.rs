@@ -115,6 +115,11 @@ pub struct Identity {
     seed: Option<Secret>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    Identity: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl Identity {
     /// Generates an identity and writes it and its enrollment file to `directory`, which is created
     /// with mode 0700 if missing.

@@ -169,6 +169,11 @@ pub struct RoundOutput {
     pub private_messages: ByParticipant<Secret>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    RoundOutput: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// The messages that a participant receives in a round, by sender.
 pub struct RoundInput<'a> {
     /// The broadcasts, including the participant's own.

@@ -4,6 +4,8 @@
 //! The Strongroom server dials the signer, so the tests' TLS *client* plays the Strongroom server,
 //! and [`Server`] is the signer's listener.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::{
     collections::BTreeMap,
     io::{ErrorKind, Read, Write},

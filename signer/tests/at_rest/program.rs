@@ -4,6 +4,8 @@
 //! The signer's files are encrypted (*sealed*) with a passphrase, or with a key-encryption key
 //! (KEK) in Vault or an HSM. `reseal` re-encrypts them from one of these to another.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::{
     fs::{self, File},
     net::{TcpListener, TcpStream},

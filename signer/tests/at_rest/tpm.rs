@@ -5,6 +5,8 @@
 //! The tests use the real `systemd-creds` and a software TPM (swtpm). systemd isn't running, so
 //! they decrypt the credential themselves, as it would for the service.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::{
     fs::{self, File},
     os::unix::net::UnixStream,

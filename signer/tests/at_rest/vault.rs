@@ -4,6 +4,8 @@
 //! The code under test connects with a restricted signer token. The fixture administers the server
 //! over a Unix socket with the root token.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::{
     fs,
     io::{Read, Write},

@@ -2,6 +2,8 @@
 //! supervisor restarts it, and that it works again afterwards. A file size limit of zero simulates
 //! the full disk.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use std::{
     fs,
     io::{BufRead, BufReader, Write},

@@ -55,6 +55,7 @@ impl Connector for SocketConnector {
 ///
 /// `UnixStream::connect` blocks forever once a hung server's backlog is full. Linux bounds that
 /// wait by the socket's write timeout, so the timeout is set before connecting.
+#[expect(clippy::disallowed_methods, reason = "Vault is a key store")]
 fn connect(path: &Path, timeout: Option<Duration>) -> io::Result<UnixStream> {
     let socket =
         net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;

@@ -42,6 +42,11 @@ pub fn check_words(hash: &[u8; 32]) -> String {
 /// An English BIP 39 mnemonic with a valid checksum.
 pub struct SeedPhrase(Mnemonic);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    SeedPhrase: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl SeedPhrase {
     /// Encodes `entropy` as a mnemonic. Fails unless it is 16, 20, 24, 28 or 32 bytes long.
     pub fn from_entropy(entropy: &Secret) -> Result<Self, SeedPhraseError> {

@@ -63,6 +63,11 @@ struct StartedExchange {
     share: Vec<u8>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    StartedExchange: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl ActiveKeyExchange for StartedExchange {
     fn complete(self: Box<Self>, server_share: &[u8]) -> Result<SharedSecret, Error> {
         let (ciphertext, x25519_share) = split(server_share)?;

@@ -19,6 +19,10 @@ const HANDSHAKE_PREFIX: [u8; 64] = [b' '; 64];
 #[derive(Clone)]
 pub struct TlsKey(Arc<ed25519_dalek::SigningKey>);
 
+// rustls requires `Debug`, which prints only the name of the type.
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(TlsKey: std::fmt::Display, serde::Serialize);
+
 impl TlsKey {
     /// Creates the key from its 32-byte secret (RFC 8032).
     pub fn from_seed(seed: &[u8; 32]) -> Self {

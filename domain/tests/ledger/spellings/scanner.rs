@@ -170,6 +170,9 @@ impl Visit<'_> for Scanner {
     }
 
     fn visit_item_macro(&mut self, item: &ItemMacro) {
+        if has_attribute(&item.attrs, "cfg", "test") {
+            return;
+        }
         let call = &item.mac;
         match last_segment(&call.path).as_str() {
             "events" => {

@@ -30,6 +30,11 @@ pub(super) struct TreeKeys {
     leaf_order: HmacSha256,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    TreeKeys: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl TreeKeys {
     /// Derives the keys from the epoch's secret, using the tree's parameters as the salt
     /// (HKDF-Extract, RFC 5869, section 2.2).
@@ -63,6 +68,11 @@ pub(super) struct ClientKey {
     pub(super) bytes: [u8; 32],
     mac: HmacSha256,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    ClientKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 impl ClientKey {
     pub(super) fn new(bytes: [u8; 32]) -> Self {

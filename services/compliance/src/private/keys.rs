@@ -32,6 +32,11 @@ pub(super) struct TableKey {
     pub(super) key: DataKey,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    TableKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 impl From<WrapError> for StoreError {
     fn from(error: WrapError) -> Self {
         match error {
@@ -100,6 +105,11 @@ pub(super) struct PurposeKey {
     pub(super) created_at: Timestamp,
     pub(super) key: DataKey,
 }
+
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    PurposeKey: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
 
 fn changed_row(name: &str) -> StoreError {
     StoreError::Corrupt(format!("the row {name} was changed"))

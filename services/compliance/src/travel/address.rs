@@ -74,6 +74,9 @@ impl std::str::FromStr for TravelAddress {
 /// them, so they are derived from a secret.
 pub struct Ids(Secret);
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(Ids: std::fmt::Debug, std::fmt::Display, serde::Serialize);
+
 /// The file with the secret. It is required to restore the server, because clients have shared
 /// travel addresses derived from it.
 const SECRET_FILE: &str = "mailbox-secret";

@@ -30,6 +30,11 @@ pub struct TrpClient {
     key: PrivateKeyDer<'static>,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(
+    TrpClient: std::fmt::Debug, std::fmt::Display, serde::Serialize
+);
+
 /// Why this institution's TLS certificate or private key could not be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsIdentityError {

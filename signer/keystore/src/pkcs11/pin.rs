@@ -16,6 +16,9 @@ pub(super) struct Pin {
     pub(super) refused: bool,
 }
 
+#[cfg(test)]
+static_assertions::assert_not_impl_any!(Pin: std::fmt::Debug, std::fmt::Display, serde::Serialize);
+
 impl Pin {
     /// Reads the PIN, and checks it against the on-disk record of a refused one.
     pub(super) fn read(path: &Path, refused_pin: &RefusedPin) -> Result<Self, SecretFileError> {

@@ -1,5 +1,7 @@
 //! Tests the limits of the halt port.
 
+#![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+
 use strongroom_domain::freeze::halt_wire::{HALT_RESPONSE_BYTES, HaltOutcome};
 
 use super::*;

@@ -35,7 +35,6 @@ pub mod data_directory;
 mod error;
 mod http_client;
 mod jobs;
-pub mod log_backend;
 mod monitor;
 mod prices;
 mod projections;
@@ -51,6 +50,7 @@ pub use admin::ServerArguments;
 pub use configuration::check_configuration;
 pub use error::ServeError;
 pub use monitor::Monitor;
+pub use strongroom_log_backends as log_backend;
 
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 

@@ -1,7 +1,8 @@
 //! Opens a log on any supported backend.
 //!
-//! The quick start is built without the `kurrentdb` feature, because that client is slow to
-//! compile. Such a build rejects KurrentDB locations.
+//! Only releases enable the `kurrentdb` feature, because that client is slow to compile. Other
+//! builds reject KurrentDB locations. All of the server's code behind the feature is in this crate,
+//! so that CI can compile it without compiling the server twice.
 
 use std::sync::Arc;
 

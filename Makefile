@@ -20,6 +20,7 @@ help:
 	@echo "make docs                      build the documentation site in target/docs/site, and check its links"
 	@echo "make lint                      rustfmt, shellcheck and clippy"
 	@echo "make test                      unit, property, conformance and API tests, and end-to-end withdrawals"
+	@echo "make test-exhaustive           exhaustive sweeps, doc tests, the Rust SDK, and a build of the KurrentDB backend"
 	@echo "make test-docs                 check the site's search and diagrams in a browser"
 	@echo "make test-e2e                  the other end-to-end and browser tests that CI runs"
 	@echo "make test-slow                 those that don't fit into CI's hour"
@@ -32,11 +33,10 @@ help:
 	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
 	@echo "make packages                  Debian packages and images in target/packages, and what compose.yaml needs"
 
-# Huge pages make rustc about 13% faster. `scripts/cargo` sets this too, for those who call it directly.
+# Huge pages make rustc about 13% faster.
 export MALLOC_CONF = thp:always,metadata_thp:always
 
 SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
-quick-start sandbox example stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,$(if $(BITCOIND),bitcoind,bitcoin))
@@ -84,6 +84,10 @@ lint:
 
 test:
 	@scripts/test
+
+.PHONY: test-exhaustive
+test-exhaustive:
+	@scripts/test exhaustive
 
 test-e2e:
 	@scripts/test e2e

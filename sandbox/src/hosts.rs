@@ -76,7 +76,7 @@ impl Hosts {
         command.args(["--map-user=65534", "--map-group=65534", "--keep-caps", "--net"]);
         command.arg(std::env::current_exe().expect("the test binary"));
         command.args(["--exact", name, "--include-ignored", "--nocapture"]);
-        command.env(OUTER_NETWORK, file.path()).env("STRONGROOM_BUILT", "1");
+        command.env(OUTER_NETWORK, file.path()).env_remove("CARGO");
         let status = bound_to_us(&command).status().expect("util-linux");
         assert!(status.success(), "the test failed, or this user can't create namespaces");
         assert!(!file.path().exists(), "there is no test named {name}");

@@ -210,7 +210,7 @@ fn metadata() -> serde_json::Value {
     let version = String::from_utf8(version.stdout).unwrap();
     let platform = version.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version", "1", "--locked"])
+        .args(["metadata", "--format-version", "1", "--locked", "--all-features"])
         .args(["--filter-platform", platform])
         .current_dir(root())
         .output()

@@ -11,7 +11,7 @@ use std::{
     process::Command,
 };
 
-/// Returns the path of a workspace binary. `scripts/cargo` builds them all into one directory.
+/// Returns the path of a workspace binary. `cargo test` builds them all into one directory.
 fn built(binary: &str) -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_manual")).with_file_name(binary)
 }

@@ -16,11 +16,11 @@ pub struct Binaries {
 }
 
 impl Binaries {
-    /// Builds the binaries once per process, in the running executable's Cargo profile.
+    /// Returns the binaries of the running executable's Cargo profile.
     ///
-    /// Skips the build if `STRONGROOM_BUILT` is set: `scripts/cargo` has already built them with
-    /// other features, so a build here would recompile most of the code. `STRONGROOM_BINARIES`
-    /// selects a directory with other binaries, such as an earlier release.
+    /// If Cargo started this process, the first call brings them up to date, because `cargo test
+    /// --test e2e` doesn't build the binaries of other packages. `STRONGROOM_BINARIES` selects a
+    /// directory with other binaries, such as an earlier release.
     pub fn built() -> Self {
         static BUILT: Once = Once::new();
         if let Some(directory) = std::env::var_os("STRONGROOM_BINARIES") {
@@ -34,32 +34,9 @@ impl Binaries {
             .ancestors()
             .find(|path| path.file_name().is_some_and(|name| name == "debug" || name == "release"));
         let directory = directory.expect("a program of cargo's").to_owned();
-        let release = directory.ends_with("release");
-        BUILT.call_once(|| {
-            if std::env::var_os("STRONGROOM_BUILT").is_some() {
-                return;
-            }
-            let mut build = Command::new(std::env::var("CARGO").unwrap_or("cargo".into()));
-            build.args(["build", "--quiet", "--locked", "--bins"]);
-            for package in [
-                "cli",
-                "server",
-                "compliance",
-                "observer",
-                "signer",
-                "replay",
-                "mirror",
-                "lightning-gate",
-                "recover",
-            ] {
-                build.args(["-p", &format!("strongroom-{package}")]);
-            }
-            // `cargo test` has already built most of their code in the `test` profile.
-            build.args(["--profile", if release { "release" } else { "test" }]);
-            build.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
-            let done = bound_to_us(&build).status();
-            assert!(done.is_ok_and(|status| status.success()), "the binaries must build");
-        });
+        if let Some(cargo) = std::env::var_os("CARGO") {
+            BUILT.call_once(|| build(Command::new(cargo), &directory));
+        }
         Self { directory }
     }
 
@@ -122,6 +99,24 @@ impl Binaries {
     pub fn mirror(&self) -> Command {
         Command::new(self.directory.join("strongroom-mirror"))
     }
+}
+
+/// Builds the binaries into `directory`, from the same libraries as `cargo test`.
+fn build(mut cargo: Command, directory: &Path) {
+    // Cargo resolves features as it does for tests only if a test or an example is selected.
+    cargo.args(["build", "--quiet", "--locked", "--example", "append", "--bin", "strongroom*"]);
+    cargo.args(directory.ends_with("release").then_some("--release"));
+    cargo.arg("--target-dir").arg(directory.parent().expect("the target directory"));
+    cargo.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    // Cargo set these for the running package. Some build scripts would rerun because of them.
+    for (name, _) in std::env::vars_os() {
+        let prefixes = ["CARGO_MANIFEST_", "CARGO_PKG_", "OUT_DIR"];
+        if prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
+    let status = bound_to_us(&cargo).status();
+    assert!(status.is_ok_and(|status| status.success()), "the binaries must build");
 }
 
 /// Runs a command and returns its standard output. Panics with all output if it fails.

@@ -18,7 +18,7 @@ help:
 	@echo "make rob                       get a root shell on the server, and try to steal (docs/start/attack.md)"
 	@echo "make screenshots               replace the pictures in docs/screenshots"
 	@echo "make docs                      build the documentation site in target/docs/site, and check its links"
-	@echo "make lint                      rustfmt, shellcheck and clippy"
+	@echo "make lint                      rustfmt, shellcheck, clippy, and the dependencies' bans, licenses and sources"
 	@echo "make test                      unit, property, conformance and API tests, and end-to-end withdrawals"
 	@echo "make test-exhaustive           exhaustive sweeps, doc tests, the Rust SDK, and a build of the KurrentDB backend"
 	@echo "make test-docs                 check the site's search and diagrams in a browser"
@@ -26,7 +26,7 @@ help:
 	@echo "make test-slow                 those that don't fit into CI's hour"
 	@echo "make test-all                  everything, for hours; PARTS='vault geth' runs only those (CONTRIBUTING.md)"
 	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
-	@echo "make deny                      check licenses and sources of all dependencies (needs cargo-deny)"
+	@echo "make deny                      check the dependencies for advisories and yanked versions, besides what lint checks"
 	@echo "make fuzz                      fuzz each decoder for ten CPU minutes in total; resumable (docs/internals/fuzzing.md)"
 	@echo "make bench                     measure a production deployment, and plot the results"
 	@echo "make bench-all                 all benchmarks of docs/reference/benchmarks.md (hours)"
@@ -105,8 +105,8 @@ packages:
 	scripts/package
 
 deny:
-	@command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked" >&2; exit 1; }
-	cargo deny check
+	@scripts/install cargo_deny
+	.tools/cargo-deny/bin/cargo-deny --locked --workspace check
 
 # The total for each target, over all runs.
 CPU_SECONDS = 600

@@ -543,7 +543,7 @@ fn stored_bytes(entries: &[RecordedEntry]) -> usize {
     entries.iter().map(bytes).sum()
 }
 
-/// Measures log growth. To see the numbers, run `cargo test -p strongroom-domain --test ledger
+/// Measures log growth. To see the numbers, run `cargo test --test ledger
 /// log_bytes -- --nocapture`.
 #[test]
 fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {

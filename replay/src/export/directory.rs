@@ -147,7 +147,10 @@ impl Exporter {
 
 #[cfg(not(feature = "parquet"))]
 fn write_table(segment: &Path, _: &File) -> Result<(), LogFinding> {
-    Err(LogFinding::io(segment, "this binary was built without Parquet support"))
+    Err(LogFinding::io(
+        segment,
+        "this binary was built without Parquet support: build it with `--features parquet`",
+    ))
 }
 
 #[cfg(feature = "parquet")]

@@ -5,7 +5,7 @@
 //! `history.rs` runs it and checks the invariants, `plan.rs` picks the faults, `model.rs` predicts
 //! the results, and `vfs.rs` and `disk.rs` simulate the host.
 //!
-//! A failure prints its seed. `STRONGROOM_SEED=n cargo test -p strongroom-store --test
+//! A failure prints its seed. `STRONGROOM_SEED=n cargo test --test
 //! faults` replays that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
 //! histories, which is about four times higher in `make test-all` than in `make test`.
 

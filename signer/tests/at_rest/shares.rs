@@ -212,6 +212,7 @@ fn stores_with(home: &Path, sealing_waivers: Waivers) -> KeyStores {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_signer_reports_its_sealing_waivers() {
     with_hsm("a_signer_reports_its_sealing_waivers", |home| {
         let waivers = Waivers::from([Waiver::ExportableUnderWrap]);
@@ -237,6 +238,7 @@ fn a_signer_reports_its_sealing_waivers() {
 }
 
 #[test]
+#[ignore = "needs softhsm"]
 fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
     with_hsm("a_share_encrypted_with_a_token_opens_when_the_token_is_back", |home| {
         let data = tempfile::tempdir().unwrap();

@@ -142,6 +142,7 @@ fn a_book_transfer_changes_positions_and_is_among_the_movements() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn an_invalid_attempt_is_a_finding() {
     let mirror = Mirror::supervising(scenario::sample_with_invalid_attempt().entries);
     let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
@@ -151,6 +152,7 @@ fn an_invalid_attempt_is_a_finding() {
 }
 
 #[test]
+#[ignore = "needs postgres"]
 fn a_lightning_nodes_balance_covers_nothing() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);

@@ -539,6 +539,8 @@ fn the_review_of_threshold_ecdsa_is_up_to_date() {
     let read = |path: PathBuf| std::fs::read_to_string(path).unwrap();
     let review = read(root().join("docs/internals/threshold-ecdsa.md"));
     let code: String = rust_files().into_iter().map(read).collect();
+    // CI runs exhaustive tests too.
+    let code = code.replace("#[ignore = \"exhaustive\"]\n", "");
     // Among the names in backticks, only those of tests have four words or more.
     let names = review.split('`').skip(1).step_by(2);
     let tests: Vec<_> = names.filter(|name| name.matches('_').count() >= 3).collect();

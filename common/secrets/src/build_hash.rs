@@ -3,7 +3,7 @@
 use std::{
     fs::File,
     io::{self, BufRead as _, BufReader},
-    sync::OnceLock,
+    sync::{Mutex, PoisonError},
 };
 
 use ring::digest::{Context, SHA256};
@@ -14,14 +14,16 @@ const EXECUTABLE: &str = "/proc/self/exe";
 /// Returns the SHA-256 of the running executable, as `sha256sum` prints it. Only the first call
 /// reads the file.
 pub fn own_build_hash() -> io::Result<[u8; 32]> {
-    static PROGRAM: OnceLock<[u8; 32]> = OnceLock::new();
-    if let Some(program) = PROGRAM.get() {
-        return Ok(*program);
+    static PROGRAM: Mutex<Option<[u8; 32]>> = Mutex::new(None);
+    // The lock is held while hashing, so that concurrent callers don't repeat the work.
+    let mut program = PROGRAM.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(hash) = *program {
+        return Ok(hash);
     }
     let hash = hash_file(EXECUTABLE).map_err(|error| {
         io::Error::other(format!("can't read this program's own file {EXECUTABLE}: {error}"))
     })?;
-    Ok(*PROGRAM.get_or_init(|| hash))
+    Ok(*program.insert(hash))
 }
 
 /// Hashes a file with `ring`, which TLS links anyway. On a CPU without the SHA extensions it takes

@@ -94,6 +94,10 @@ impl Sealer {
         context: &str,
         read: impl FnOnce(Content<'_, '_>) -> io::Result<T>,
     ) -> Result<Option<T>, SnapshotError> {
+        // Checked first, because the file's name requires hashing the whole executable.
+        if !directory.try_exists().map_err(read_error(directory))? {
+            return Ok(None);
+        }
         let path = &snapshot_path(directory).map_err(read_error(directory))?;
         let file = match File::open(path) {
             Ok(file) => file,

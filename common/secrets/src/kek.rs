@@ -10,7 +10,9 @@ use std::{
 };
 
 use argon2::{Algorithm, Argon2, Params, Version};
+use hmac::{Hmac, Mac as _};
 use rand::{RngCore, rngs::OsRng};
+use sha2::Sha256;
 use thiserror::Error;
 
 use crate::{DataKey, SealError, Secret, sealed::Salt};
@@ -21,6 +23,9 @@ const MEMORY_KIB: u32 = 64 * 1024;
 const PASSES: u32 = 3;
 const LANES: u32 = 4;
 
+/// Marks a passphrase whose remainder is a random 256-bit key in hex.
+const RANDOM_KEY_PREFIX: &[u8] = b"random-key:";
+
 /// The length of a data key, in bytes.
 pub const DATA_KEY: usize = 32;
 
@@ -28,7 +33,7 @@ pub const DATA_KEY: usize = 32;
 /// reassigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KekKind {
-    /// A key derived from a passphrase with Argon2id.
+    /// A key derived from a passphrase, with Argon2id unless that is itself a random key.
     Passphrase = 1,
     /// A key in an HSM or another PKCS#11 device.
     Hsm = 2,
@@ -152,10 +157,27 @@ pub(crate) fn derive(passphrase: &Secret, salt: &Salt) -> Result<Secret, SealErr
     Ok(key)
 }
 
+/// Returns whether a passphrase is a random key, which can't be guessed and so needs no stretching.
+/// This depends only on the secret, so a modified file can't select the faster derivation.
+fn is_random_key(passphrase: &Secret) -> bool {
+    let digits = passphrase.expose().strip_prefix(RANDOM_KEY_PREFIX).unwrap_or_default();
+    digits.len() == 2 * DATA_KEY && digits.iter().all(u8::is_ascii_hexdigit)
+}
+
+/// Derives [`DATA_KEY`] bytes from a random key with HKDF-Extract (RFC 5869, section 2.2).
+fn extract(key: &Secret, salt: &Salt) -> Option<Secret> {
+    let mac = Hmac::<Sha256>::new_from_slice(salt).ok()?.chain_update(key.expose());
+    Some(Secret::new(mac.finalize().into_bytes().to_vec()))
+}
+
 impl PassphraseKey {
     fn derive(passphrase: &Secret, salt: &Salt) -> Result<Self, SealError> {
-        let key = DataKey::new(derive(passphrase, salt)?);
-        key.map(Self).ok_or(SealError::Encryption(DATA_KEY))
+        let key = if is_random_key(passphrase) {
+            extract(passphrase, salt)
+        } else {
+            Some(derive(passphrase, salt)?)
+        };
+        key.and_then(DataKey::new).map(Self).ok_or(SealError::Encryption(DATA_KEY))
     }
 }
 
@@ -296,6 +318,33 @@ pub(crate) fn seal_error(path: &Path, context: &str, error: WrapError) -> SealEr
         WrapError::Unavailable(reason) => SealError::Unavailable { path, reason },
         WrapError::Refused(reason) => {
             SealError::Refused { path, context: context.to_owned(), reason }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{PassphraseKey, Secret, is_random_key};
+
+    #[test]
+    fn a_random_key_is_derived_as_documented() {
+        let key = Secret::new(format!("random-key:{}", "ab".repeat(32)).into_bytes());
+        let PassphraseKey(derived) = PassphraseKey::derive(&key, &[7; 16]).unwrap();
+        // Computed with Python's `hmac` module.
+        let expected = "beddfd3e87466a62cf225dc4e7247cbe8165f2900a6cd78487961b5a16eac733";
+        assert_eq!(hex::encode(derived.secret().expose()), expected);
+    }
+
+    #[test]
+    fn anything_but_a_marked_256_bit_key_is_stretched() {
+        for text in [
+            "a".repeat(64),
+            "random-key:".to_owned(),
+            format!("random-key:{}", "a".repeat(63)),
+            format!("random-key:{}", "a".repeat(65)),
+            format!("random-key:{}", "z".repeat(64)),
+        ] {
+            assert!(!is_random_key(&Secret::new(text.as_bytes().to_vec())), "{text}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Once;
 
 use serde::{Deserialize, Serialize};
 
-use super::{random_text, write_private};
+use super::{random_key, write_private};
 use crate::regtest::process::bound_to_us;
 
 /// The location of Strongroom's binaries, with a method that returns a command for each.
@@ -56,7 +56,7 @@ impl Binaries {
         std::fs::create_dir_all(directory).expect("a directory");
         let key = directory.join("key");
         let passphrase = directory.join("passphrase");
-        write_private(&passphrase, random_text());
+        write_private(&passphrase, random_key());
         let mut new = self.cli();
         new.args(["approval-key", "create", "--json", "--out"])
             .arg(&key)

@@ -1,6 +1,5 @@
-//! An institution whose log has only its genesis entry. Initializing one takes 30 commands, each
-//! with a slow key derivation, so a test binary does it once and gives each test a copy of the
-//! files.
+//! An institution whose log has only its genesis entry. Initializing one takes 30 commands, so a
+//! test binary does it once and gives each test a copy of the files.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -18,7 +18,7 @@ use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
 use super::{
-    Binaries, Deployment, ServerProcess, SignerProcess, binaries::run, concurrently, random_text,
+    Binaries, Deployment, ServerProcess, SignerProcess, binaries::run, concurrently, random_key,
     write_private,
 };
 
@@ -71,7 +71,7 @@ impl User {
     fn with_key(mut self, binaries: &Binaries, directory: &Path) -> Self {
         let passphrase = directory.join(format!("{}.passphrase", self.name));
         let key = directory.join(format!("{}.key", self.name));
-        write_private(&passphrase, random_text());
+        write_private(&passphrase, random_key());
         run(binaries
             .cli()
             .args(["approval-key", "create", "--out"])
@@ -191,7 +191,7 @@ impl Institution {
         }
         let data = server.join("data");
         let passphrase = server.join("passphrase");
-        write_private(&passphrase, random_text());
+        write_private(&passphrase, random_key());
         let secret = read_secret(&passphrase).expect("a passphrase");
         DataDirectory::create(&data, &secret).expect("a data directory");
         let config = ServerProcess::write_minimal_config(&server, log);

@@ -11,7 +11,7 @@ use strongroom_domain::{
 };
 
 use super::{
-    Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_text,
+    Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_key,
     write_private,
 };
 use crate::{
@@ -166,7 +166,7 @@ impl Deployment {
             let (key, passphrase) = (directory.join("key"), directory.join("passphrase"));
             format!("service_account = {id:?}\nkey = {key:?}\npassphrase_file = {passphrase:?}\n")
         } else {
-            write_private(&directory.join("passphrase"), random_text());
+            write_private(&directory.join("passphrase"), random_key());
             format!("token_file = {auditor_token:?}\npassphrase_file = \"passphrase\"\n")
         };
         let liar = setup.has_liar.then(|| Liar::start(self, &setup.server, account.as_ref()));

@@ -324,13 +324,17 @@ fn last_logged(log: &Path, field: &str) -> u64 {
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {field} in {text}"))
 }
 
-/// Returns a random string, for passphrases and PINs.
+/// Returns a random key for a passphrase file. Unlike a passphrase, it needs no slow derivation.
+fn random_key() -> String {
+    format!("random-key:{}", hex::encode(rand::random::<[u8; 32]>()))
+}
+
+/// Returns a random string, for PINs and other secrets.
 pub(crate) fn random_text() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// Runs `step` on each item in a thread of its own, and returns the results in order. Most of a
-/// deployment's startup time goes into Argon2id, which uses one core per process.
+/// Runs `step` on each item in a thread of its own, and returns the results in order.
 fn concurrently<I: Send, R: Send>(
     items: impl IntoIterator<Item = I>,
     step: impl Fn(I) -> R + Sync,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_secrets::{KeySource, Reseal, read_secret};
 
-use super::{Binaries, Hsm, binaries::run, random_text, write_private};
+use super::{Binaries, Hsm, binaries::run, random_key, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
 /// The number of signers that hold MPC key shares. One more signer has the HSM.
@@ -50,7 +50,7 @@ impl SignerProcess {
     fn make(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
         let directory = Self::directory(root, number);
         std::fs::create_dir_all(&directory).expect("a directory");
-        write_private(&directory.join("passphrase"), random_text());
+        write_private(&directory.join("passphrase"), random_key());
         // `configuration` replaces this file before the signer starts.
         let text = "listen = '127.0.0.1:3010'\nhalt_listen = '127.0.0.1:3011'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
         std::fs::write(directory.join("signer.toml"), text).expect("a file");
@@ -65,7 +65,7 @@ impl SignerProcess {
     pub fn take_over(binaries: &Binaries, root: &Path, number: usize, key: &KeySource) -> Self {
         let directory = Self::directory(root, number);
         let passphrase = directory.join("passphrase");
-        write_private(&passphrase, random_text());
+        write_private(&passphrase, random_key());
         let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
         let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
         resealed.and_then(Reseal::finish).expect("files under the passphrase");

@@ -27,7 +27,7 @@ const ACCOUNT: &str = "48h/2h/0h/2h";
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 
 fn passphrase() -> Secret {
-    Secret::new(b"correct horse battery staple".to_vec())
+    Secret::new(format!("random-key:{:064x}", 1).into_bytes())
 }
 
 fn new_mnemonic() -> SeedPhrase {

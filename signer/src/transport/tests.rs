@@ -88,7 +88,7 @@ fn with_server(
     body: impl FnOnce(&Fixture),
 ) {
     let home = tempfile::tempdir().unwrap();
-    let passphrase = Secret::new(b"p".to_vec());
+    let passphrase = Secret::new(format!("random-key:{:064x}", 1).into_bytes());
     Identity::create(home.path(), "signer", &passphrase).unwrap();
     let (identity, _) = Identity::open(home.path(), &passphrase).unwrap();
     let server_key = new_key();

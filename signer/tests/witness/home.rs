@@ -41,7 +41,7 @@ pub(crate) struct SignerHome {
 }
 
 pub(crate) fn passphrase() -> Secret {
-    Secret::new(b"open sesame".to_vec())
+    Secret::new(format!("random-key:{:064x}", 1).into_bytes())
 }
 
 /// Creates an air-gapped signer's identity from a fixed mnemonic, so it is the same every time.

@@ -77,7 +77,7 @@ struct IntakeServer {
 /// signatures for ten seconds.
 async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let directory = vasp.directory.path().join("sign-in");
-    let passphrase = Secret::new(b"correct horse battery staple".to_vec());
+    let passphrase = Secret::new(format!("random-key:{:064x}", 1).into_bytes());
     let sealer = Arc::new(Sealer::open_or_create(&directory, &passphrase).unwrap());
     let location = LogLocation::Sqlite(directory.join("log.db"));
     let file = directory.join("state.db");

@@ -75,7 +75,8 @@ use uuid::Uuid;
 
 const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 pub(crate) const DAY_S: u64 = 86_400;
-const PASSPHRASE: &[u8] = b"a passphrase";
+const PASSPHRASE: &[u8] =
+    b"random-key:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 /// The custody server's log, state and clock.
 type SharedLedger = Arc<Mutex<TestLedger>>;

@@ -1,7 +1,7 @@
 //! The log is served as it is stored, so that any caller with access can check its hashes. It
 //! contains no token.
 
-use crate::home::ServerHome;
+use crate::home::{SERVER_PASSPHRASE, ServerHome};
 use sha2::{Digest as _, Sha256};
 use strongroom_eventlog::Payload;
 
@@ -43,7 +43,7 @@ async fn no_token_and_no_passphrase_is_in_the_log_or_the_public_files() {
     server.post(&ian, "/accounts", "k", &body).await;
     server.stop().await;
     let secret = ian.rsplit('_').next().unwrap().to_owned();
-    for needle in [secret.as_str(), "the server's passphrase"] {
+    for needle in [secret.as_str(), SERVER_PASSPHRASE] {
         for file in std::fs::read_dir(home.path("data")).unwrap() {
             let path = file.unwrap().path();
             let bytes = std::fs::read(&path).unwrap();

@@ -121,7 +121,8 @@ fn a_3_of_4_key_signs() {
 fn a_stored_share_opens_under_its_own_name_only() {
     for protocol in PROTOCOLS.iter().copied() {
         let home = tempdir().unwrap();
-        let sealer = Sealer::create(home.path(), &Secret::new(b"p".to_vec())).unwrap();
+        let key = Secret::new(format!("random-key:{:064x}", 1).into_bytes());
+        let sealer = Sealer::create(home.path(), &key).unwrap();
         let path = home.path();
         let kind = protocol.protocol();
         let mut shares = two_of_three(protocol);
@@ -166,7 +167,8 @@ fn a_stored_share_opens_under_its_own_name_only() {
 fn a_restored_scalar_is_stored_but_is_not_a_share() {
     for protocol in PROTOCOLS.iter().copied() {
         let home = tempdir().unwrap();
-        let sealer = Sealer::create(home.path(), &Secret::new(b"p".to_vec())).unwrap();
+        let key = Secret::new(format!("random-key:{:064x}", 1).into_bytes());
+        let sealer = Sealer::create(home.path(), &key).unwrap();
         let path = home.path();
         let kind = protocol.protocol();
         let shares = two_of_three(protocol);

@@ -28,6 +28,10 @@ use tempfile::TempDir;
 
 use super::{ledger, witnesses};
 
+/// In the form of a random key, which needs no slow derivation.
+pub(crate) const SERVER_PASSPHRASE: &str =
+    "random-key:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+
 /// Each user's name, ID and roles. The IDs are the testkit's, so that its steps work on this log:
 /// Ian initiates them, and Bob and Cyd approve.
 pub(crate) const USERS: [(&str, UserId, &[&str]); 6] = [
@@ -114,15 +118,13 @@ fn address(number: u8) -> Address {
 }
 
 impl Template {
-    /// Slow, because it derives four keys from passphrases: for the data directory, twice, for
-    /// Ada's key and for Ada's signature.
     pub(crate) fn initialize() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
         let allowed = address(1);
         let stranger = address(2);
-        write_private(Path::new(&path("passphrase")), "the server's passphrase\n");
-        write_private(Path::new(&path("ada.passphrase")), "ada's passphrase\n");
+        write_private(Path::new(&path("passphrase")), &format!("{SERVER_PASSPHRASE}\n"));
+        write_private(Path::new(&path("ada.passphrase")), &format!("random-key:{:064x}\n", 1));
         let passphrase = read_secret(Path::new(&path("passphrase"))).unwrap();
         DataDirectory::create(Path::new(&path("data")), &passphrase).unwrap();
         let ada = (path("ada.key"), path("ada.passphrase"));

@@ -11,8 +11,8 @@ mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
 pub(crate) use initialization::{
-    Template, USERS, admin, admin_text, approval_key, cli, cli_text, key_config, user,
-    write_private,
+    SERVER_PASSPHRASE, Template, USERS, admin, admin_text, approval_key, cli, cli_text, key_config,
+    user, write_private,
 };
 pub(crate) use server::{ApiResponse, Running, payment};
 pub(crate) use users::TestClock;

@@ -7,6 +7,7 @@ use crate::{
     signing::{ETH_SEED, HIGHEST_COST, WalletKeys, real_keys, signed_tx, unsigned_tx},
     witnesses::witness_secret,
 };
+use std::sync::OnceLock;
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, Event, Intent, Stream, UserId,
     account::{Cause, JournalEntry, LedgerAccount, Posted, Purpose},
@@ -40,7 +41,8 @@ pub fn genesis_only() -> TestLedger {
 
 /// A log with both wallets, their keys, accounts and addresses, but no funds.
 pub fn unfunded() -> TestLedger {
-    unfunded_with(&real_keys())
+    static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+    LEDGER.get_or_init(|| unfunded_with(&real_keys())).clone()
 }
 
 /// Like [`unfunded`], with these keys for [`LTC`] and [`ETH`].
@@ -57,7 +59,8 @@ pub fn unfunded_with_forged_proof() -> TestLedger {
 /// A log in which both wallets are funded, withdrawal 1 is confirmed, and withdrawal 2 has one of
 /// its two approvals.
 pub fn sample() -> TestLedger {
-    transact(unfunded())
+    static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+    LEDGER.get_or_init(|| transact(unfunded())).clone()
 }
 
 /// Like [`sample`], but starting one second later: a different, valid history under the same keys.

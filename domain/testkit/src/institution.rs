@@ -11,6 +11,7 @@ use crate::{
     names::*,
 };
 use ed25519_dalek::SigningKey;
+use std::sync::OnceLock;
 use strongroom_domain::{
     AccountId, Amount, Bytes, Command, DepositId, DiscrepancyId, FreezeId, ProposalId,
     SuspensionId, Timestamp, UserId,
@@ -93,7 +94,8 @@ pub fn governance_with_officers() -> GovernanceConfig {
 impl TestLedger {
     /// Like [`Self::funded`], under [`governance_with_officers`].
     pub fn with_officers() -> Self {
-        Self::new(governance_with_officers()).create_wallets().fund()
+        static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+        LEDGER.get_or_init(|| Self::new(governance_with_officers()).create_wallets().fund()).clone()
     }
 
     /// An emergency halt of this log, signed now with the [`key_of`] `officer`.

@@ -5,6 +5,7 @@
 //! auditors reject these logs.
 
 use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
+use std::sync::OnceLock;
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, Position,
     ProposalId, Refusal, UserId, WalletId,
@@ -18,7 +19,8 @@ use strongroom_domain::{
 impl TestLedger {
     /// A log with only the genesis entry of [`governance`].
     pub fn initialized() -> Self {
-        Self::new(governance())
+        static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+        LEDGER.get_or_init(|| Self::new(governance())).clone()
     }
 
     /// A certificate for rollback `number`, signed by `who`. It resumes from the current head, and
@@ -34,7 +36,8 @@ impl TestLedger {
 
     /// Two keys, with wallets, accounts and addresses, but no funds.
     pub fn with_wallets() -> Self {
-        Self::initialized().create_wallets()
+        static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+        LEDGER.get_or_init(|| Self::initialized().create_wallets()).clone()
     }
 
     /// Adds [`LTC_WALLET`] and [`ETH_WALLET`], each with its key, a client account and a deposit
@@ -68,7 +71,8 @@ impl TestLedger {
 
     /// Like [`Self::with_wallets`], with three deposits of 600 000 in each wallet.
     pub fn funded() -> Self {
-        Self::with_wallets().fund()
+        static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+        LEDGER.get_or_init(|| Self::with_wallets().fund()).clone()
     }
 
     /// Credits deposits 1 to 3, of 600 000 each, to both wallets.

@@ -108,6 +108,11 @@ fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
 ///
 /// Order matters: each golden file holds the last occurrence of its type.
 pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
+    static HISTORIES: std::sync::OnceLock<Vec<Vec<RecordedEntry>>> = std::sync::OnceLock::new();
+    HISTORIES.get_or_init(build_histories).clone()
+}
+
+fn build_histories() -> Vec<Vec<RecordedEntry>> {
     let mut ledger = TestLedger::funded();
     let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     for (n, wallet, change) in [(1, LTC_WALLET, Some(7_000)), (2, ETH_WALLET, None)] {

@@ -1,5 +1,7 @@
 //! The cryptographic modules that this version of Strongroom contains.
 
+use std::sync::LazyLock;
+
 use serde::{Deserialize, Serialize};
 
 /// Cargo's lock file, which records the version of every linked library.
@@ -59,9 +61,11 @@ struct Package {
 
 pub(super) fn all() -> Vec<Module> {
     // Parsing can't fail in practice, because Cargo built this binary from the same file.
-    let locked = toml::from_str::<Lock>(LOCK_FILE).map_or_else(|_| Vec::new(), |lock| lock.package);
+    static LOCKED: LazyLock<Vec<Package>> = LazyLock::new(|| {
+        toml::from_str::<Lock>(LOCK_FILE).map_or_else(|_| Vec::new(), |lock| lock.package)
+    });
     let module = |(name, used_for): &(&'static str, &'static str)| {
-        let matching_packages = locked.iter().filter(|package| package.name == *name);
+        let matching_packages = LOCKED.iter().filter(|package| package.name == *name);
         let versions = matching_packages.map(|package| package.version.clone()).collect();
         Module { name, versions, used_for, certificate: "none", self_test: "none" }
     };

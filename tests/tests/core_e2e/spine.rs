@@ -1,7 +1,8 @@
 //! A complete withdrawal on Bitcoin, Litecoin and Ethereum, and requests that must be refused.
 //! Afterward, no secret may appear in any file, log or response.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
+use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,12 +59,14 @@ impl ProcessList {
     fn watch() -> Self {
         let over = Arc::new(AtomicBool::new(false));
         let ended = Arc::clone(&over);
+        let list = || Path::new("/proc").read_dir().unwrap().flatten();
+        // Most processes are older than the test, so they can't be its children.
+        let older: HashSet<_> = list().map(|process| process.ino()).collect();
         let reader = std::thread::spawn(move || {
             let mut seen = BTreeSet::new();
             while !ended.load(Ordering::Relaxed) {
-                for process in Path::new("/proc").read_dir().unwrap().flatten() {
-                    // Other directories of /proc and processes that have just ended have no command
-                    // line.
+                for process in list().filter(|process| !older.contains(&process.ino())) {
+                    // A process that has just ended has no command line.
                     seen.extend(std::fs::read(process.path().join("cmdline")));
                 }
                 std::thread::sleep(Duration::from_millis(3));
@@ -93,7 +96,7 @@ fn files_below(directory: &Path, files: &mut Vec<std::path::PathBuf>) {
 }
 
 fn holds(bytes: &[u8], canary: &[u8]) -> bool {
-    bytes.windows(canary.len()).any(|window| window[0] == canary[0] && window == canary)
+    memchr::memmem::find(bytes, canary).is_some()
 }
 
 /// Searches all files of the deployment, and an export of its log. Skips only the files that must

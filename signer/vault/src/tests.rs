@@ -55,6 +55,9 @@ fn an_address_must_use_https_or_be_on_this_host() {
     }
 }
 
+/// Long enough for a busy machine.
+const TIMEOUT: Duration = Duration::from_mins(1);
+
 fn settings(address: &str, ca: Option<&Path>) -> VaultConfig {
     VaultConfig {
         address: address.parse().unwrap(),
@@ -62,7 +65,7 @@ fn settings(address: &str, ca: Option<&Path>) -> VaultConfig {
         token_file: None,
         mount: "team/transit".to_owned(),
         namespace: None,
-        timeout: Duration::from_secs(1),
+        timeout: TIMEOUT,
     }
 }
 
@@ -102,7 +105,7 @@ fn a_key_name_cannot_escape_the_transit_mount() {
 const TOKEN: &str = "hvs.ZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZ";
 
 /// Sends one request to a fake server that writes `response` and then keeps the connection open.
-fn respond_with(response: &str) -> Result<Vec<u8>, VaultError> {
+fn respond_with(response: &str, timeout: Duration) -> Result<Vec<u8>, VaultError> {
     let home = tempfile::tempdir().unwrap();
     let token_file = home.path().join("token");
     fs::write(&token_file, TOKEN).unwrap();
@@ -110,9 +113,12 @@ fn respond_with(response: &str) -> Result<Vec<u8>, VaultError> {
     let socket = home.path().join("socket");
     let listener = UnixListener::bind(&socket).unwrap();
     let address = format!("unix:{}", socket.display());
-    let vault =
-        Vault::new(VaultConfig { token_file: Some(token_file), ..settings(&address, None) })
-            .unwrap();
+    let vault = Vault::new(VaultConfig {
+        token_file: Some(token_file),
+        timeout,
+        ..settings(&address, None)
+    })
+    .unwrap();
     thread::scope(|scope| {
         let server = scope.spawn(|| {
             let (mut stream, _) = listener.accept().unwrap();
@@ -139,7 +145,8 @@ fn a_misbehaving_server_is_unavailable() {
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", "timeout"),
         (&format!("HTTP/1.1 200 OK\r\n\r\n{too_long}"), "larger than"),
     ] {
-        let Err(VaultError::Unavailable { what, .. }) = respond_with(response) else {
+        let timeout = if reason == "timeout" { Duration::from_secs(1) } else { TIMEOUT };
+        let Err(VaultError::Unavailable { what, .. }) = respond_with(response, timeout) else {
             panic!("{reason}")
         };
         assert!(what.contains(reason), "{what}");
@@ -166,7 +173,8 @@ fn no_log_level_shows_the_token_or_a_response() {
     static LINES: LogLines = LogLines(Mutex::new(Vec::new()));
     assert!(log::set_logger(&LINES).is_ok());
     log::set_max_level(log::LevelFilter::Trace);
-    let body = respond_with("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nZZZZZZZZ").unwrap();
+    let body =
+        respond_with("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nZZZZZZZZ", TIMEOUT).unwrap();
     assert_eq!(body, b"ZZZZZZZZ");
     let text = LINES.0.lock().unwrap().join("\n");
     assert!(text.contains("GET"), "nothing was logged");

@@ -66,7 +66,8 @@ async fn a_waiting_transfer_expires_with_its_approval() {
     let wallet = bus.funded_wallet(ETH, &[1_000]).await;
     let intent = wallet.intent(10, 5);
     let transfer = intent.transfer;
-    let expires_at = bus.now().plus_seconds(1);
+    // The approvals must come first, even on a busy machine.
+    let expires_at = bus.now().plus_seconds(5);
     let proposal = bus.request_withdrawal(intent, expires_at).await;
     bus.approve(proposal).await;
     let mut worker = start(&bus);

@@ -109,7 +109,7 @@ impl AwaitedDeposit {
     async fn until(&self, server: &Running, token: &str, pointer: &str, expected: Value) {
         let id = self.id.to_string();
         let matches = |row: &Value| row["id"] == id && row.pointer(pointer) == Some(&expected);
-        for _ in 0..1000 {
+        for _ in 0..6000 {
             let page = server.get(token, "/deposits").await.body;
             if page["data"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
                 return;

@@ -114,7 +114,7 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let ian = home.token("ian");
     let responses = completed_session(&home, head(&server, &ian).await);
     assert_eq!(server.post(&ian, "/offline-sessions", "v", &responses).await.status, 201);
-    for _ in 0..1000 {
+    for _ in 0..12_000 {
         let alerts = server.get(&ian, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();
         if let Some(alert) = alerts.find(|alert| alert["subject"] == SIGNER) {

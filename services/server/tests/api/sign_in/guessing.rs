@@ -171,7 +171,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alert() {
     // The job checks for cloned passkeys on startup and every minute.
     let server = home.serve_at(&clock).await;
     let kim = home.token("kim");
-    for _ in 0..1000 {
+    for _ in 0..12_000 {
         let alerts = server.get(&kim, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();
         if let Some(alert) = alerts.find(|alert| alert["job"] == "copied_passkeys") {

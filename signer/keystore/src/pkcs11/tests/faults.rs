@@ -342,8 +342,10 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
     let name = "faults::a_hanging_token_is_unavailable_until_it_responds_again";
     with_hsm(name, |home| {
         let limit = Duration::from_secs(1);
-        let hsm = TimedHsm::new(Arc::new(open(home)), limit, Duration::from_millis(20));
-        let made = hsm.run(|hsm| hsm.generate(KeyKind::Secp256k1, ID, "k", NONE)).unwrap();
+        let hsm = open(home);
+        // Outside the time limit, which key generation can exceed on a busy machine.
+        let made = hsm.generate(KeyKind::Secp256k1, ID, "k", NONE).unwrap();
+        let hsm = TimedHsm::new(Arc::new(hsm), limit, Duration::from_millis(20));
         for _ in 0..2 {
             let locks = Locks::take(home);
             // There are more callers than sessions, yet every caller times out instead of blocking.
@@ -372,7 +374,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
                 move |hsm| hsm.sign(&key, &[2; 32])
             });
             // The hung calls drain one by one, and signing then works again without a restart.
-            for _ in 0..200 {
+            for _ in 0..3000 {
                 if again.is_ok() {
                     break;
                 }

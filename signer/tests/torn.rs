@@ -117,6 +117,7 @@ impl RecordedFiles {
 /// A crash may leave any entry as the last one, so the startup code must accept every prefix of the
 /// log.
 #[test]
+#[ignore = "exhaustive"]
 fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
     let life = RecordedFiles::load();
     // Each start replays the log from the beginning, so quick runs sample the prefixes. The next
@@ -128,6 +129,7 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn continuing_from_snapshots_equals_applying_every_entry() {
     let life = RecordedFiles::load();
     let written = |follower: &Follower| snapshot::to_vec(&follower.snapshot().unwrap()).unwrap();
@@ -145,6 +147,7 @@ fn continuing_from_snapshots_equals_applying_every_entry() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn an_incomplete_last_record_of_the_log_copy_is_removed() {
     // Each of about a thousand truncations replays the log. Only the last record affects the
     // result, so a short log is enough.

@@ -195,6 +195,7 @@ proptest! {
     #![proptest_config(fixed(part_or_all(128, 2_000)))]
 
     #[test]
+    #[ignore = "exhaustive"]
     fn no_address_is_credited_with_more_than_it_received(
         steps in prop::collection::vec((0..18_u8, any::<Index>(), any::<Index>(), any::<bool>()), 1..60),
     ) {

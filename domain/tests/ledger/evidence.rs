@@ -301,6 +301,7 @@ proptest! {
     #![proptest_config(fixed(part_or_all(64, 2_000)))]
 
     #[test]
+    #[ignore = "exhaustive"]
     fn the_server_alone_raises_no_total_and_debits_only_what_was_approved(
         steps in prop::collection::vec((0..19_u8, 1..=3_u8, select(AMOUNTS), any::<bool>()), 1..60),
     ) {

@@ -173,9 +173,14 @@ fn what_users_and_signers_decide_cannot_be_altered() {
 /// An altered command that keeps the original events is accepted only if `decide` produces exactly
 /// those events for it.
 #[test]
+#[ignore = "exhaustive"]
 fn an_altered_command_must_match_its_events() {
+    check_altered_commands(history());
+}
+
+fn check_altered_commands(history: &[RecordedEntry]) {
     let mut verified = VerifiedState::default();
-    for recorded in history() {
+    for recorded in history {
         let RecordedEntry { time, command, events, .. } = recorded;
         for (path, other) in altered(command) {
             let forged = entry(verified.head(), *time, &other, events);
@@ -218,9 +223,14 @@ fn forged_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn the_events_of_a_command_cannot_be_changed() {
+    check_forged_events(history());
+}
+
+fn check_forged_events(history: &[RecordedEntry]) {
     let mut verified = VerifiedState::default();
-    for recorded in history() {
+    for recorded in history {
         let RecordedEntry { time, command, events, .. } = recorded;
         for others in forged_events(events) {
             let forged = entry(verified.head(), *time, command, &others);
@@ -242,16 +252,30 @@ fn no_entry_can_be_left_out() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn no_entry_can_be_replayed() {
+    check_replays(history());
+}
+
+fn check_replays(history: &[RecordedEntry]) {
     let mut verified = VerifiedState::default();
-    for (place, recorded) in history().iter().enumerate() {
+    for (place, recorded) in history.iter().enumerate() {
         verified.extend(recorded).unwrap();
-        for RecordedEntry { command, events, .. } in &history()[..=place] {
+        for RecordedEntry { command, events, .. } in &history[..=place] {
             let twice = entry(verified.head(), recorded.time, command, events);
             let read = verified.clone().extend(&twice);
             assert!(read.is_err(), "{command:?} again after entry {}", place + 1);
         }
     }
+}
+
+/// A sample of the three exhaustive tests above.
+#[test]
+fn the_first_entries_cannot_be_forged_or_replayed() {
+    let first = &history()[..10];
+    check_altered_commands(first);
+    check_forged_events(first);
+    check_replays(first);
 }
 
 #[test]

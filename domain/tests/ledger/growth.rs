@@ -91,6 +91,7 @@ fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &st
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn state_growth_per_item_is_bounded_without_a_quorum() {
     // The in-memory size of a closed transfer or proposal in its map, excluding the ID.
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
@@ -114,6 +115,7 @@ fn state_growth_per_item_is_bounded_without_a_quorum() {
 /// Approvers must see whether an address was ever paid, so the state retains 8 bytes of its hash
 /// (21 in JSON).
 #[test]
+#[ignore = "exhaustive"]
 fn a_withdrawal_to_a_new_address_retains_only_a_few_bytes() {
     let mut ledger = orders::with_wildcard_allowlist();
     // One withdrawal every 12 hours. The first sample is taken after 100 days, once the totals for

@@ -431,6 +431,7 @@ proptest! {
     #![proptest_config(fixed(part_or_all(96, 500)))]
 
     #[test]
+    #[ignore = "exhaustive"]
     fn no_order_of_commands_breaks_an_invariant(steps in prop::collection::vec(step(), 1..120)) {
         let ledger = run(steps);
         let mut replayed = State::default();
@@ -446,6 +447,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "exhaustive"]
     fn no_reports_raise_a_lightning_node_above_its_max_balance(
         steps in prop::collection::vec(lightning::step(), 1..40),
     ) {
@@ -477,6 +479,7 @@ proptest! {
 /// Checks the generator's coverage: the properties above prove little unless the steps reach these
 /// states and events.
 #[test]
+#[ignore = "exhaustive"]
 fn the_random_steps_reach_every_outcome() {
     use proptest::{strategy::ValueTree, test_runner::TestRunner};
     let mut runner = TestRunner::deterministic();

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use strongroom_domain::{Digest, State, audit::VerifiedState, snapshot};
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_snapshot_gives_the_replayed_state_after_every_entry() {
     // Most histories share a prefix, so check each distinct entry only once.
     let mut tried = BTreeSet::new();

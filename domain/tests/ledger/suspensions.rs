@@ -215,6 +215,7 @@ fn a_suspended_user_takes_part_in_no_other_change_of_users() {
 /// With any suspensions, a set of approvers reaches the quorum of a reinstatement exactly if it did
 /// before, and that of a withdrawal only if its active members do.
 #[test]
+#[ignore = "exhaustive"]
 fn no_set_of_suspensions_changes_who_forms_a_quorum() {
     let subset = |bits: u8| -> Vec<UserId> {
         let chosen = APPROVERS.into_iter().enumerate().filter(|(n, _)| bits >> n & 1 == 1);

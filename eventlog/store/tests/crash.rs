@@ -220,6 +220,7 @@ fn acknowledged_appends_survive_kills() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn acknowledged_appends_survive_kills_with_another_seed() {
     survives_kills(4);
 }

@@ -104,6 +104,7 @@ proptest! {
 
     /// Each restart reopens the file, as after a crash. Uncommitted entries are applied again.
     #[test]
+    #[ignore = "exhaustive"]
     fn small_batches_with_restarts_make_the_tables_of_one_rebuild(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 40..160),
         stops in proptest::collection::vec(0.0..1.0_f64, 0..5),

@@ -217,6 +217,7 @@ const ONLY_ELSEWHERE: &[&str] = &[
 
 /// Guards against the random histories being trivial.
 #[test]
+#[ignore = "exhaustive"]
 fn histories_hold_all_transfer_account_and_deposit_events() {
     let mut seen = BTreeSet::new();
     let mut number = 1_u32;

@@ -52,6 +52,7 @@ fn fault(before: &Verifier, rest: Vec<u8>) -> Option<Fault> {
 
 /// Changes each byte of the file in turn.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn every_changed_byte_is_noticed() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
@@ -205,6 +206,7 @@ async fn swapped_entries_are_out_of_order() {
 
 /// Drops, repeats and swaps every entry in turn, and truncates the log at every position.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn every_dropped_repeated_and_swapped_entry_is_located() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();

@@ -301,6 +301,7 @@ async fn a_receipt_proves_its_entry_offline() {
 
 /// Only signatures of unknown keys can be changed, because they prove nothing.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn every_changed_byte_of_a_receipt_is_noticed() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();

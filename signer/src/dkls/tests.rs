@@ -43,6 +43,7 @@ fn payload() -> SigningPayload {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_tampered_ceremony_message_blames_at_most_its_sender() {
     // Round 1 sends fragments. Inconsistent fragments don't reveal which sender cheated.
     let ended = generate(&Dkls23, 2, 3, |round, wire| {
@@ -438,6 +439,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "exhaustive"]
     fn a_changed_message_is_refused_or_canonical(
         which in 0_usize..10, offset in any::<prop::sample::Index>(), flip in 1_u8.., cut in any::<bool>(),
     ) {

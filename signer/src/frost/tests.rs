@@ -154,6 +154,7 @@ fn check_same_key(before: &Shares, after: &Shares) {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
     for protocol in FROST {
         for (threshold, count) in SIZES {

@@ -75,6 +75,7 @@ fn measure() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_made_up_length_allocates_no_memory() {
     if std::env::var_os(CHILD).is_some() {
         return measure();
@@ -82,7 +83,7 @@ fn a_made_up_length_allocates_no_memory() {
     let name = "lengths::a_made_up_length_allocates_no_memory";
     let this = std::env::current_exe().unwrap();
     let child = Command::new(this)
-        .args(["--exact", name, "--nocapture", "--test-threads=1"])
+        .args(["--exact", name, "--ignored", "--nocapture", "--test-threads=1"])
         .env(CHILD, "1")
         .output()
         .unwrap();

@@ -109,6 +109,7 @@ fn every_decoder_accepts_its_seeds_and_survives_its_findings() {
 
 /// Covers every message that signers send one another, in all rounds of all protocols.
 #[test]
+#[ignore = "exhaustive"]
 fn each_kind_of_round_message_survives_truncation_and_overwriting() {
     assert_eq!(decoders::ROUNDS.len(), 24);
     let read = decoders::decoder("round");

@@ -5,9 +5,10 @@
 //!
 //! To add a job, write a [`Scenario`] and add one line to [`jobs`].
 //!
-//! `make test-all` tries all six faults on each call, or one in a slow scenario. `make test` does
-//! so only if a job makes at most [`FEW_CALLS`] calls. Otherwise it spreads [`MAX_RUNS`] faults
-//! over the calls, cycling through the kinds.
+//! `make test` runs each job once, without faults. `make test-all` tries all six faults on each
+//! call, or one in a slow scenario. `make test-exhaustive` does so only if a job makes at most
+//! [`FEW_CALLS`] calls. Otherwise it spreads [`MAX_RUNS`] faults over the calls, cycling through
+//! the kinds.
 
 #![allow(
     clippy::unwrap_used,
@@ -41,12 +42,26 @@ use strongroom_store_testkit::repetitions;
 use tokio::time::Instant;
 
 macro_rules! jobs {
-    ($($test:ident: $scenario:ty,)*) => {$(
-        #[test]
-        fn $test() {
-            survives_every_fault::<$scenario>();
+    ($($test:ident: $scenario:ty,)*) => {
+        $(
+            #[test]
+            fn $test() {
+                simulate(complete::<$scenario>(None));
+            }
+        )*
+
+        mod under_faults {
+            use super::{gas_station, keys, records, reserves, survives_every_fault, transfers};
+
+            $(
+                #[test]
+                #[ignore = "exhaustive"]
+                fn $test() {
+                    survives_every_fault::<$scenario>();
+                }
+            )*
         }
-    )*};
+    };
 }
 
 jobs! {
@@ -84,7 +99,7 @@ trait Scenario: Sized {
 
 /// With at most this many calls, every call gets every fault.
 const FEW_CALLS: usize = 10;
-/// The number of faults that `make test` tries if there are more calls.
+/// The number of faults that `make test-exhaustive` tries if there are more calls.
 const MAX_RUNS: usize = 30;
 /// Like [`MAX_RUNS`], for a slow scenario.
 const MAX_SLOW_RUNS: usize = 12;

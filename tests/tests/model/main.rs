@@ -101,22 +101,26 @@ where
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn one_transfer_under_a_hostile_server() {
     let bounds = Bounds { last_tick: part_or_all(1, TRICKED.last_tick), ..TRICKED };
     holds(Hostile::new(bounds, None), Hostile::logs);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_frozen_wallet_under_a_hostile_server() {
     holds(Hostile::new(FROZEN, None), Hostile::logs);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_time_lock_under_a_hostile_server() {
     holds(Hostile::new(LOCKED, None), Hostile::logs);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_canceled_transfer_under_a_hostile_server() {
     let bounds =
         Bounds { last_tick: part_or_all(0, CANCELED_ON_CHAIN.last_tick), ..CANCELED_ON_CHAIN };
@@ -124,16 +128,19 @@ fn a_canceled_transfer_under_a_hostile_server() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_lying_signer_under_a_hostile_server() {
     holds(Hostile::new(LIED, None), Hostile::logs);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn two_transfers_under_a_hostile_server() {
     holds(Hostile::new(TWO, None), Hostile::logs);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn fee_subsidies_under_a_hostile_server() {
     let model = subsidy::Subsidies { attempts: part_or_all(2, 3) };
     let checker = model.checker().threads(2).spawn_dfs().join();
@@ -142,6 +149,7 @@ fn fee_subsidies_under_a_hostile_server() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_hostile_server_finds_every_flaw() {
     for (flaw, bounds, broken) in Flaw::HOSTILE {
         finds(Hostile::new(*bounds, Some(*flaw)), *flaw, broken);
@@ -149,21 +157,25 @@ fn a_hostile_server_finds_every_flaw() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn an_honest_server_over_a_bad_network() {
     holds(Honest::new(None, Stops::Nothing), |model| model.logs.count());
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn an_honest_server_and_a_time_lock() {
     holds(Honest::new(None, Stops::TimeLock), |model| model.logs.count());
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn an_honest_server_and_a_freeze() {
     holds(Honest::new(None, Stops::Freeze), |model| model.logs.count());
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_bad_network_finds_every_flaw() {
     for (flaw, broken) in Flaw::HONEST {
         finds(Honest::new(Some(*flaw), Stops::Nothing), *flaw, broken);

@@ -5,9 +5,9 @@
 //! `history.rs` runs it and checks the invariants, `plan.rs` picks the faults, `model.rs` predicts
 //! the results, and `vfs.rs` and `disk.rs` simulate the host.
 //!
-//! A failure prints its seed. `STRONGROOM_SEED=n cargo test --test
-//! faults` replays that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
-//! histories, which is about four times higher in `make test-all` than in `make test`.
+//! A failure prints its seed. `STRONGROOM_SEED=n cargo test --test faults -- --ignored` replays
+//! that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of histories, which
+//! is about four times higher in `make test-all` than in `make test-exhaustive`.
 
 #![allow(
     clippy::unwrap_used,
@@ -64,6 +64,7 @@ fn run(seed: u64) -> anyhow::Result<(Report, Vec<String>)> {
 
 /// Also checks that losses caused by a sync that falsely reported success are detectable.
 #[test]
+#[ignore = "exhaustive"]
 fn acknowledged_entries_survive_disk_faults() {
     if let Some(seed) = env_number("STRONGROOM_SEED") {
         let (report, trace) = run(seed).unwrap_or_else(|violations| panic!("{violations}"));

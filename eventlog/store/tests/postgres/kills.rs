@@ -38,13 +38,13 @@ enum KillTarget {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs postgres"]
+#[ignore = "exhaustive; needs postgres"]
 async fn acknowledged_appends_survive_kills() {
     survives_kills(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs postgres"]
+#[ignore = "exhaustive; needs postgres"]
 async fn acknowledged_appends_survive_kills_with_another_seed() {
     survives_kills(4).await;
 }

@@ -56,6 +56,7 @@ fn assert_cannot_sign(protocol: Protocol, shares: &Shares, signers: &[u16]) {
 /// Takes one key through a DKG, a refresh, the replacement of a participant and a restore from
 /// backup. The public key never changes, and shares of consecutive epochs can't sign together.
 #[test]
+#[ignore = "exhaustive"]
 fn a_key_signs_after_every_change_of_its_shares() {
     for protocol in PROTOCOLS.iter().copied() {
         let first = two_of_three(protocol);

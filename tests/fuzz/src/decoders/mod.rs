@@ -49,6 +49,7 @@ macro_rules! targets {
         #[cfg(test)]
         mod survives_any_bytes {$(
             #[test]
+            #[ignore = "exhaustive"]
             fn $name() {
                 crate::assert_no_panic(stringify!($name), $cases);
             }

@@ -15,15 +15,11 @@
     reason = "a bench that can't be set up fails like a test"
 )]
 
-#[path = "../tests/at_rest/vault.rs"]
-#[allow(dead_code, reason = "the tests use the rest of it")]
-mod vault;
-
 use std::{
     env, fs,
     io::{Write, stdout},
     num::{NonZeroU64, NonZeroUsize},
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::process::CommandExt,
     path::Path,
     process::Command,
     sync::Arc,
@@ -36,20 +32,14 @@ use chacha20poly1305::{
 };
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultKek};
 use strongroom_secrets::{IfExists, KeySource, Sealer, Secret};
+use strongroom_signer_testkit::vault::{TestVault, write_private};
 use strongroom_vault::{Vault, VaultConfig};
-use vault::TestVault;
 
 /// Environment variable with the working directory. Set only after the re-exec in `with_hsm`.
 const HOME: &str = "STRONGROOM_BENCH_HOME";
 /// Dummy data with the length of a FROST share of a 2-of-3 key.
 const SHARE: [u8; 400] = [7; 400];
 const ROUNDS: usize = 5;
-
-/// Writes a file that only its owner can read.
-pub(crate) fn write_private(path: &Path, text: &str) {
-    fs::write(path, format!("{text}\n")).unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-}
 
 fn main() {
     match env::var_os(HOME) {

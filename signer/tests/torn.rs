@@ -14,7 +14,6 @@
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{Command, Head, Position, Timestamp, snapshot};
-use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
     follower::{FollowError, Follower, FollowerSnapshot, JournalState, TrustAnchor},
@@ -22,6 +21,7 @@ use strongroom_signer::{
     log_copy::LogCopyError,
     signing_history::SigningHistory,
 };
+use strongroom_testkit::repetitions;
 
 /// The recorded log has at least this many entries.
 const ENTRIES: usize = 180;

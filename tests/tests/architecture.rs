@@ -31,6 +31,7 @@ const LAYERS: &[&str] = &[
     "chains",
     "domain",
     "eventlog",
+    "testkit",
 ];
 
 /// The only crates of ours that a signer links.
@@ -469,7 +470,7 @@ fn product_code(path: &Path) -> Option<String> {
     let is_product = name.contains("/src/")
         && !name.starts_with("tests/")
         && !name.starts_with("sandbox/")
-        && !name.contains("/testkit/")
+        && !name.contains("testkit/")
         && !name.contains("/tests/")
         && !name.ends_with("tests.rs");
     if !is_product {

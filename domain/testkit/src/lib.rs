@@ -27,8 +27,5 @@ pub mod names;
 pub mod passkeys;
 mod scenarios;
 pub mod subsidies;
-// Included by path, so that tests of the pure crates don't link the log's storage backends.
-#[path = "../../../eventlog/testkit/src/repetitions.rs"]
-pub mod repetitions;
 
 pub use ledger::TestLedger;

@@ -90,7 +90,8 @@ mod veto_period;
 mod withdrawals;
 
 use proptest::test_runner::{Config, RngSeed};
-use strongroom_domain_testkit::{commands, genesis, institution, ledger, names, repetitions};
+use strongroom_domain_testkit::{commands, genesis, institution, ledger, names};
+use strongroom_testkit::repetitions;
 
 /// Returns a proptest configuration with a fixed seed, so that every run tries the same cases. Set
 /// `PROPTEST_RNG_SEED` to override it.

@@ -11,14 +11,12 @@
     reason = "helpers of tests fail as tests do"
 )]
 
-#[path = "../../testkit/src/repetitions.rs"]
-mod repetitions;
-
 use strongroom_eventlog::tree::{
     consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root, root_tiles,
     verify_consistency, verify_inclusion,
 };
 use strongroom_eventlog::{Digest, Frontier, Tile, Tiles, TreeHead, leaf_hash};
+use strongroom_testkit::repetitions;
 use tlog_tiles::tlog;
 
 /// The entries of Certificate Transparency's reference tree.

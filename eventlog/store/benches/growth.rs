@@ -13,18 +13,16 @@
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
 #![expect(clippy::float_arithmetic, reason = "rates and ratios")]
 
-#[path = "../../testkit/src/postgres.rs"]
-mod cluster;
 mod workload;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::Cluster;
 use strongroom_store::{
     AppendLog, LogLocation, Position, ReadLog, StoreOptions, consistency, inclusion,
 };
+use strongroom_store_testkit::postgres::Cluster;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 use workload::{Timings, fill, load, percentile, spread, write};

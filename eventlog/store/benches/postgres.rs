@@ -11,16 +11,13 @@
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
 #![expect(clippy::float_arithmetic, clippy::cast_precision_loss, reason = "rates and ratios")]
 
-#[path = "../../testkit/src/postgres.rs"]
-mod cluster;
-
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::Cluster;
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
 use strongroom_store::{Position, PostgresLog, ReadLog, StoreOptions};
+use strongroom_store_testkit::postgres::Cluster;
 use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 

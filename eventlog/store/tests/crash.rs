@@ -12,11 +12,6 @@
     reason = "helpers of tests fail as tests do"
 )]
 
-#[path = "faults/random.rs"]
-mod random;
-#[path = "../../testkit/src/repetitions.rs"]
-mod repetitions;
-
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -25,11 +20,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use random::Random;
 use strongroom_store::{AppendError, Head, PAGE_LIMIT, Position, ReadLog, SqliteAudit, SqliteLog};
 use strongroom_store_testkit::{
     BlockingAudit as _, BlockingLog as _, Shared, TreeTables, count_outcomes, request, requested,
 };
+use strongroom_testkit::random::Random;
+use strongroom_testkit::repetitions;
 
 /// Environment variable that passes the log's path to the writer process.
 const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";

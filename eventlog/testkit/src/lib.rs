@@ -17,7 +17,6 @@ mod key_values;
 mod memory;
 pub mod postgres;
 mod process;
-pub mod repetitions;
 mod storing;
 mod tree;
 mod whole_log;

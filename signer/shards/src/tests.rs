@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use strongroom_domain::{Bytes, key::Protocol};
-use strongroom_domain_testkit::repetitions;
 use strongroom_secrets::{
     Secret, SecretText,
     hd::{SeedPhrase, SeedPhraseError},
 };
+use strongroom_testkit::repetitions;
 
 use super::*;
 

@@ -13,6 +13,7 @@
 
 mod ledger;
 pub mod shares;
+pub mod vault;
 pub mod wallet;
 
 pub use ledger::{LedgerExt, enrollment, ledger_for};

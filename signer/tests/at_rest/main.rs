@@ -14,12 +14,5 @@ mod program;
 mod shares;
 mod tpm;
 mod transit;
-mod vault;
 
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
-
-/// Writes a file that only its owner can read.
-pub(crate) fn write_private(path: &Path, text: &str) {
-    fs::write(path, format!("{text}\n")).unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-}
+use strongroom_signer_testkit::vault::{self, write_private};

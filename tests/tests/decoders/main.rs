@@ -24,7 +24,7 @@ mod seeds;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use seeds::{is_finding, is_valid, seeds_of};
-use strongroom_domain_testkit::repetitions;
+use strongroom_testkit::repetitions;
 // `decoders` includes source files by path, and those expect these modules in the crate's root.
 use {decoders::private, strongroom_signer::threshold};
 

@@ -38,7 +38,7 @@ use strongroom_commands::Bus;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_domain::Timestamp;
 use strongroom_store::ReadLog as _;
-use strongroom_store_testkit::repetitions;
+use strongroom_testkit::repetitions;
 use tokio::time::Instant;
 
 macro_rules! jobs {

@@ -18,7 +18,7 @@ use strongroom_commands::transfer::{
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::Transfer;
 use strongroom_domain::{ErrorCode, Refusal, SignerId, reasons};
-use strongroom_domain_testkit::repetitions::part_or_all;
+use strongroom_testkit::repetitions::part_or_all;
 
 /// The only transfer.
 pub(crate) const ONLY_TRANSFER: u8 = 0;

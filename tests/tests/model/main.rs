@@ -29,7 +29,7 @@ use server::Bounds;
 use stateright::{Checker, HasDiscoveries, Model};
 use std::fmt::Debug;
 use std::hash::Hash;
-use strongroom_domain_testkit::repetitions::part_or_all;
+use strongroom_testkit::repetitions::part_or_all;
 
 /// One transfer. Users also reject and cancel, and the server tries other UTXOs and destinations.
 const TRICKED: Bounds = Bounds {

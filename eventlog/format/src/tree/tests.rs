@@ -4,10 +4,8 @@
 //! A *tile* is a run of up to 256 hashes from every eighth level of the tree (C2SP tlog-tiles). The
 //! *frontier* holds just enough subtree roots to append a leaf and compute the root.
 
-#[path = "../../../testkit/src/repetitions.rs"]
-mod repetitions;
-
 use proptest::prelude::*;
+use strongroom_testkit::repetitions;
 
 use super::tile::TILE_HEIGHT;
 use super::*;

@@ -8,8 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, ErrorKind};
-
-use crate::random::Random;
+use strongroom_testkit::random::Random;
 
 /// Sector size in bytes. A sector is written atomically.
 const SECTOR: usize = 512;

@@ -20,13 +20,13 @@ use strongroom_store::{
 };
 use strongroom_store_testkit::BlockingLog as _;
 use strongroom_store_testkit::{append_after, append_payloads, end_of};
+use strongroom_testkit::random::Random;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::disk::{End, Fault};
 use crate::model::{ExpectedResponse, Model, head_of, root_at};
 use crate::plan::Plan;
-use crate::random::Random;
 use crate::report::Report;
 use crate::vfs::Host;
 
@@ -60,7 +60,7 @@ impl History {
     pub(crate) fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let directory = tempfile::tempdir().unwrap();
-        let host = Host::new(directory.path().to_str().unwrap(), random.next());
+        let host = Host::new(directory.path().to_str().unwrap(), random.next_u64());
         let options = StoreOptions {
             queue: if random.once_in(3) { 3 } else { 4096 },
             batch: if random.once_in(3) { 2 } else { 1024 },

@@ -23,9 +23,6 @@ mod gate;
 mod history;
 mod model;
 mod plan;
-mod random;
-#[path = "../../../testkit/src/repetitions.rs"]
-mod repetitions;
 mod report;
 mod scenarios;
 mod shared_memory;
@@ -33,6 +30,7 @@ mod vfs;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use strongroom_testkit::repetitions;
 
 use anyhow::anyhow;
 use history::History;

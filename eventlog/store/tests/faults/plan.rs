@@ -2,7 +2,7 @@
 //! host to a power cut or kill.
 
 use crate::disk::{End, Fault};
-use crate::random::Random;
+use strongroom_testkit::random::Random;
 
 /// The faults, length and ending of one run.
 #[derive(Debug, Clone)]

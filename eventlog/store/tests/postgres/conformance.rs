@@ -5,12 +5,12 @@ use sqlx::Connection;
 use sqlx::postgres::PgConnection;
 use strongroom_store::eventlog::PAYLOAD_LIMIT;
 use strongroom_store::{AppendError, AppendLog, LogLocation, PostgresLog, ReadLog, StoreOptions};
+use strongroom_store_testkit::postgres::Cluster;
 use strongroom_store_testkit::verify_all;
 use strongroom_store_testkit::{
     append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,
 };
 
-use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
 /// Opens a log in a new database on the shared server.

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strongroom_store::{AppendError, AppendLog, ReadLog};
+use strongroom_store_testkit::postgres::Cluster;
 use strongroom_store_testkit::request;
 use strongroom_store_testkit::verify_all;
+use strongroom_testkit::random::Random;
+use strongroom_testkit::repetitions;
 
-use crate::cluster::Cluster;
 use crate::database;
-use crate::random::Random;
-use crate::repetitions;
 use crate::writer::{Acknowledged, Writer, check};
 
 /// Every round kills a writer, and some also kill a session or the server.

@@ -13,16 +13,10 @@
 )]
 
 mod backup;
-#[path = "../../../testkit/src/postgres.rs"]
-mod cluster;
 mod conformance;
 mod kills;
 mod opening;
-#[path = "../faults/random.rs"]
-mod random;
 mod refusals;
-#[path = "../../../testkit/src/repetitions.rs"]
-mod repetitions;
 mod replicas;
 mod restarts;
 mod segments;
@@ -31,8 +25,8 @@ mod writer;
 
 use std::sync::OnceLock;
 
-use cluster::Cluster;
 use strongroom_store::{PostgresLog, StoreOptions};
+use strongroom_store_testkit::postgres::Cluster;
 
 /// Returns the server that tests share, each with its own databases. Tests that kill or reconfigure
 /// a server start their own.

@@ -12,9 +12,9 @@ use strongroom_store::{
     AppendLog, OpenError, PostgresAudit, PostgresLog, RawLog, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::postgres::Cluster;
 use strongroom_store_testkit::verify_all;
 
-use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
 /// Asserts that opening the log fails, and returns the error.

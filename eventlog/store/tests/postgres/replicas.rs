@@ -9,8 +9,8 @@ use strongroom_store::{
     PostgresLog, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::postgres::Cluster;
 
-use crate::cluster::Cluster;
 use crate::{database, open};
 
 /// Builds a multi-host location: an unreachable host, then `hosts` in order.

@@ -2,9 +2,9 @@
 //! appends must survive.
 
 use strongroom_store::ReadLog;
+use strongroom_store_testkit::postgres::Cluster;
 use strongroom_store_testkit::verify_all;
 
-use crate::cluster::Cluster;
 use crate::open;
 use crate::writer::{Acknowledged, Writer, check};
 

@@ -15,9 +15,8 @@ use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
     AppendError, OpenError, Position, PostgresAudit, PostgresLog, RawLog, StoreOptions,
 };
+use strongroom_store_testkit::postgres::signal;
 use strongroom_store_testkit::{Shared, TreeTables, audit_all, count_outcomes, request, requested};
-
-use crate::cluster::signal;
 
 /// Environment variable that passes the database URL to the child.
 const LOG: &str = "STRONGROOM_POSTGRES_TEST_LOG";

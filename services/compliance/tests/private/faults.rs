@@ -9,7 +9,7 @@ use std::sync::{
 };
 use strongroom_compliance::private::{Row, Store, StoreError, Swap, Tables};
 use strongroom_domain::subjects::Purpose;
-use strongroom_store_testkit::repetitions;
+use strongroom_testkit::repetitions;
 
 /// The number of data subjects, which exceeds what one batch of changes covers.
 const SUBJECTS: u128 = 300;

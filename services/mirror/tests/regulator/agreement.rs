@@ -36,7 +36,8 @@ use strongroom_domain_testkit::{
 use strongroom_projections::Projections;
 use strongroom_replay::{Expected, FindingKind, LogSource, verify_all};
 use strongroom_store::{PAGE_LIMIT, Position};
-use strongroom_store_testkit::{export_bytes, repetitions::part_or_all};
+use strongroom_store_testkit::export_bytes;
+use strongroom_testkit::repetitions::part_or_all;
 
 const LARGEST: u128 = MAX_DEPOSIT.units();
 const AMOUNTS: [u128; 8] =

@@ -2,24 +2,13 @@
 //! Uses a real Vault, nodes and processes. A sealed Vault neither decrypts nor signs, and nothing
 //! needs a restart once it is unsealed.
 
-#[path = "../../../../signer/tests/at_rest/vault.rs"]
-#[allow(dead_code, reason = "the signer's own tests use the rest of it")]
-mod vault;
-
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::fs;
 
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
-
-use vault::TestVault;
-
-/// Writes a file that only its owner can read.
-pub(crate) fn write_private(path: &Path, text: &str) {
-    fs::write(path, format!("{text}\n")).unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-}
+use strongroom_signer_testkit::vault::TestVault;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const SOLANA: Network = Network::SOLANA_DEVNET;

@@ -1,17 +1,13 @@
 //! Single sign-on at all three consoles, with a real provider on another site. The server's API
 //! tests have the hostile cases.
 
-#[path = "../../../../services/server/tests/api/sign_in/identity_provider.rs"]
-mod identity_provider;
-
 use std::{fs::OpenOptions, io::Write as _};
 
 use serde_json::Value;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, MirrorCredential, Networks};
 use strongroom_sandbox::regtest::ports::free_port;
-
-use identity_provider::IdentityProvider;
+use strongroom_server_testkit::IdentityProvider;
 
 const SIGN_IN: &str = "Sign in with single sign-on";
 

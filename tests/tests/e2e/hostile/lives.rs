@@ -32,7 +32,7 @@ use super::catalog::{assert_response, silent};
 use super::cluster::{Cluster, HSM};
 use super::governed::{agree, change_policy, enlarge_board};
 use super::link::commit;
-use strongroom_domain_testkit::repetitions::part_or_all;
+use strongroom_testkit::repetitions::part_or_all;
 
 /// Returns the time two hours ago, so that a transfer's whole lifecycle fits between then and now.
 pub(super) fn earlier() -> Timestamp {

@@ -3,7 +3,6 @@
 
 mod enrollment;
 mod guessing;
-mod identity_provider;
 mod secrets;
 mod service_accounts;
 mod sessions;

@@ -14,8 +14,9 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, UserChange},
 };
 use strongroom_domain_testkit::names::label;
+use strongroom_server_testkit::IdentityProvider;
 
-use super::{identity_provider::IdentityProvider, secrets};
+use super::secrets;
 use crate::home::{Browser, Reply, Running, ServerHome, TestClock, payment, seeded, user};
 
 const ORIGIN: &str = "http://localhost:3008";

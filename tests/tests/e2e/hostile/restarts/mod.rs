@@ -15,7 +15,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
 };
-use strongroom_domain_testkit::repetitions::is_exhaustive;
+use strongroom_testkit::repetitions::is_exhaustive;
 
 use super::cluster::Cluster;
 use super::rounds::ProtocolMessages;

@@ -1,6 +1,11 @@
-//! Runs npm's `oidc-provider`. The browser tests in the workspace's `tests` include this file too.
+//! Runs npm's `oidc-provider`, for the API and browser tests of single sign-on.
 
-#![allow(clippy::expect_used, reason = "a missing program fails the test with instructions")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::missing_panics_doc,
+    reason = "test code, where a panic fails the test"
+)]
 
 use std::{
     fmt::Write as _,
@@ -17,14 +22,15 @@ use serde_json::{Value, json};
 const CLIENT_SECRET: &str = "a+secret/with:signs~8Yt0cWqVhZ3m";
 
 /// A provider on 127.0.0.1, which is another site than a console on `localhost`.
-pub(crate) struct IdentityProvider {
-    pub(crate) issuer: String,
+pub struct IdentityProvider {
+    /// The provider's issuer URL.
+    pub issuer: String,
     process: Child,
 }
 
 impl IdentityProvider {
     /// Starts a provider for the consoles at these origins. `tls` is null, or has `cert` and `key`.
-    pub(crate) fn start(origins: &[&str], tls: &Value) -> Self {
+    pub fn start(origins: &[&str], tls: &Value) -> Self {
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut tools = manifest.ancestors().map(|directory| directory.join(".tools"));
         let tools = tools.find(|tools| tools.join("node_modules/oidc-provider").is_dir());
@@ -46,7 +52,7 @@ impl IdentityProvider {
 
     /// Writes the client secret and the subjects with their users' IDs into a service's directory.
     /// Returns the keys of its `sso` table.
-    pub(crate) fn configure(&self, directory: &Path, subjects: &[(&str, String)]) -> String {
+    pub fn configure(&self, directory: &Path, subjects: &[(&str, String)]) -> String {
         let secret = directory.join("sso.secret");
         fs::write(&secret, CLIENT_SECRET).unwrap();
         fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();

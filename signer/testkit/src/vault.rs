@@ -5,12 +5,13 @@
 //! over a Unix socket with the root token.
 
 #![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
+#![allow(clippy::expect_used, reason = "a missing program fails the test with instructions")]
 
 use std::{
     fs,
     io::{Read, Write},
     net::TcpListener,
-    os::unix::net::UnixStream,
+    os::unix::{fs::PermissionsExt as _, net::UnixStream},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
@@ -21,12 +22,10 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 use serde_json::{Value, json};
 use strongroom_vault::{Vault, VaultConfig};
 
-use super::write_private;
-
 const READY_WITHIN: Duration = Duration::from_mins(1);
 
 /// A Vault server that tests can stop and start again.
-pub(crate) struct TestVault {
+pub struct TestVault {
     home: tempfile::TempDir,
     port: u16,
     process: Option<Child>,
@@ -38,7 +37,7 @@ pub(crate) struct TestVault {
 impl TestVault {
     /// Starts an initialized and unsealed Vault with the transit engine and the signer policy from
     /// `docs/operate/hardening.md`.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let home = tempfile::tempdir().unwrap();
         create_certificates(home.path());
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -60,25 +59,27 @@ impl TestVault {
     }
 
     /// The file with the signer's restricted token.
-    pub(crate) fn token_file(&self) -> PathBuf {
+    pub fn token_file(&self) -> PathBuf {
         self.home.path().join("token")
     }
 
     /// The certificate of the CA that issued the server's certificate.
-    pub(crate) fn authority(&self) -> PathBuf {
+    pub fn authority(&self) -> PathBuf {
         self.home.path().join("ca.pem")
     }
 
-    pub(crate) fn socket(&self) -> PathBuf {
+    /// The Unix socket on which the server also listens.
+    pub fn socket(&self) -> PathBuf {
         self.home.path().join("vault.sock")
     }
 
-    pub(crate) fn address(&self) -> String {
+    /// The server's HTTPS URL.
+    pub fn address(&self) -> String {
         format!("https://127.0.0.1:{}", self.port)
     }
 
     /// The `[vault]` table of a `signer.toml`.
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         format!(
             "[vault]\naddress = '{}'\nca_certificate = '{}'\ntoken_file = '{}'\n",
             self.address(),
@@ -88,7 +89,7 @@ impl TestVault {
     }
 
     /// The client configuration for HTTPS with the signer's token.
-    pub(crate) fn settings(&self) -> VaultConfig {
+    pub fn settings(&self) -> VaultConfig {
         VaultConfig {
             address: self.address().parse().unwrap(),
             ca_certificate: Some(self.authority()),
@@ -99,17 +100,18 @@ impl TestVault {
         }
     }
 
-    pub(crate) fn client(&self) -> Vault {
+    /// A client with [`Self::settings`].
+    pub fn client(&self) -> Vault {
         Vault::new(self.settings()).unwrap()
     }
 
     /// Creates a key-encryption key (KEK), as an operator would.
-    pub(crate) fn create_kek(&self, name: &str) {
+    pub fn create_kek(&self, name: &str) {
         self.must("POST", &format!("transit/keys/{name}"), &json!({ "type": "aes256-gcm96" }));
     }
 
     /// Starts the server process and waits until it responds. Vault always starts sealed.
-    pub(crate) fn run(&mut self) {
+    pub fn run(&mut self) {
         let _ = fs::remove_file(self.socket());
         let home = self.home.path();
         let log = fs::File::options().create(true).append(true).open(home.join("log")).unwrap();
@@ -131,14 +133,14 @@ impl TestVault {
     }
 
     /// Kills the server. Its storage remains, so [`Self::run`] can restart it.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         let mut process = self.process.take().unwrap();
         process.kill().unwrap();
         process.wait().unwrap();
     }
 
     /// Sends a signal to the server: `STOP` makes it hang, and `CONT` resumes it.
-    pub(crate) fn signal(&self, signal: &str) {
+    pub fn signal(&self, signal: &str) {
         let id = self.process.as_ref().unwrap().id().to_string();
         let sent =
             Command::new("sh").args(["-c", "kill -s \"$1\" \"$2\"", "sh", signal, &id]).status();
@@ -150,16 +152,17 @@ impl TestVault {
     }
 
     /// Seals Vault, which leaves it running but unable to use any key.
-    pub(crate) fn seal(&self) {
+    pub fn seal(&self) {
         self.must("PUT", "sys/seal", &json!({}));
     }
 
-    pub(crate) fn unseal(&self) {
+    /// Unseals Vault, so that it can use its keys.
+    pub fn unseal(&self) {
         self.must("PUT", "sys/unseal", &json!({ "key": self.unseal_key }));
     }
 
     /// Sends a request with the root token, and panics unless it succeeds.
-    pub(crate) fn must(&self, method: &str, path: &str, body: &Value) -> Value {
+    pub fn must(&self, method: &str, path: &str, body: &Value) -> Value {
         let (status, response) = self.try_request(method, path, body).expect("a Vault that runs");
         assert!((200..300).contains(&status), "{method} {path}: {status} {response}");
         response
@@ -202,10 +205,16 @@ path "transit/decrypt/+" { capabilities = ["update"] }
 path "transit/sign/+" { capabilities = ["update"] }
 "#;
 
+/// Writes a file that only its owner can read.
+pub fn write_private(path: &Path, text: &str) {
+    fs::write(path, format!("{text}\n")).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+}
+
 /// The path of the Vault binary, which `STRONGROOM_VAULTCORE` overrides.
 fn program() -> PathBuf {
     let named = std::env::var_os("STRONGROOM_VAULTCORE").map(PathBuf::from);
-    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.tools/bin/vaultcore");
+    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.tools/bin/vaultcore");
     let program = named.unwrap_or(ours);
     assert!(program.is_file(), "{} is missing: run scripts/install", program.display());
     program

@@ -1,0 +1,11 @@
+//! Test support for every layer. It has no dependencies, so that it adds almost nothing to the
+//! build of any crate's tests.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "test code, where a panic fails the test"
+)]
+
+pub mod random;
+pub mod repetitions;

@@ -1,7 +1,7 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start sandbox example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
-        docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-all bench-peers packages
+        regenerate docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-all bench-peers packages
 
 help:
 	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
@@ -17,6 +17,8 @@ help:
 	@echo "make create-test-wallets       create a wallet, an account and a deposit address on each network"
 	@echo "make rob                       get a root shell on the server, and try to steal (docs/start/attack.md)"
 	@echo "make screenshots               replace the pictures in docs/screenshots"
+	@echo "make regenerate                update the fixtures, the generated documents and the SDKs' models"
+	@echo "     FORMATS=1                 ... also those of stored formats (docs/internals/fixtures.md)"
 	@echo "make docs                      build the documentation site in target/docs/site, and check its links"
 	@echo "make lint                      rustfmt, shellcheck, clippy, and the dependencies' bans, licenses and sources"
 	@echo "make test                      unit, property, conformance and API tests, and end-to-end withdrawals"
@@ -72,6 +74,9 @@ rob:
 screenshots:
 	@scripts/install chromium
 	@$(MAKE) --no-print-directory quick-start SCREENSHOTS=docs/screenshots
+
+regenerate:
+	@scripts/regenerate $(if $(filter 1,$(FORMATS)),--formats)
 
 docs:
 	@scripts/docs

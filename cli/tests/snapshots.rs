@@ -1,5 +1,5 @@
 //! Snapshots of the help, and of the errors that users meet first. After an intended change, run
-//! these tests with `INSTA_UPDATE=always`, and review the difference.
+//! `make regenerate`, and review the difference.
 
 #![expect(
     clippy::unwrap_used,
@@ -17,6 +17,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use strongroom_testkit::golden::Golden;
 
 /// Runs command lines whose arguments are separated by `|`, and returns a transcript of them.
 fn transcript(home: &Path, lines: &[&str]) -> String {
@@ -47,14 +48,15 @@ fn home(server: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn help() {
+fn golden_help() {
     let lines =
         ["--help", "transaction|--help", "transaction|create|--help", "freeze|create|--help"];
-    insta::assert_snapshot!(transcript(tempfile::tempdir().unwrap().path(), &lines));
+    Golden::new("cli/tests/snapshots/help.txt")
+        .check(&transcript(tempfile::tempdir().unwrap().path(), &lines));
 }
 
 #[test]
-fn errors_before_any_request() {
+fn golden_errors_before_any_request() {
     let unconfigured = transcript(tempfile::tempdir().unwrap().path(), &["status"]);
     let lines = [
         "status",
@@ -64,9 +66,9 @@ fn errors_before_any_request() {
         "transaction|create|0.5 BTC|--to|desk|--wallet|Hot|--client|Aurora",
         "approval|approve|c341d03f|--yes",
     ];
-    insta::assert_snapshot!(
-        unconfigured + "\n" + &transcript(home("http://127.0.0.1:1").path(), &lines)
-    );
+    let configured = transcript(home("http://127.0.0.1:1").path(), &lines);
+    Golden::new("cli/tests/snapshots/errors_before_any_request.txt")
+        .check(&format!("{unconfigured}\n{configured}"));
 }
 
 /// A compromised server, which puts escape sequences and line breaks into everything.
@@ -92,7 +94,7 @@ fn hostile_response(request: &str) -> (u16, Value) {
 }
 
 #[test]
-fn errors_and_output_from_a_hostile_server() {
+fn golden_errors_and_output_from_a_hostile_server() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let home = home(&format!("http://{}", listener.local_addr().unwrap()));
     thread::spawn(move || {
@@ -119,7 +121,8 @@ fn errors_and_output_from_a_hostile_server() {
         "freeze|create|--everything|--reason|Incident",
         "reserves|start",
     ];
-    insta::assert_snapshot!(transcript(home.path(), &lines));
+    Golden::new("cli/tests/snapshots/errors_and_output_from_a_hostile_server.txt")
+        .check(&transcript(home.path(), &lines));
 }
 
 #[test]

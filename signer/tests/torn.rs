@@ -114,6 +114,16 @@ impl RecordedFiles {
     }
 }
 
+/// If this fails, `make regenerate FORMATS=1` records the files again.
+#[test]
+fn the_recorded_files_are_in_the_current_format() {
+    let life = RecordedFiles::load();
+    let head = life.ends.last().unwrap().1;
+    assert_eq!(life.follow(&life.copy, head).unwrap(), head);
+    assert_eq!(records(&life, &life.journal).unwrap().1, life.journal.len());
+    SigningHistory::open(&life.file("journal", &life.journal)).unwrap();
+}
+
 /// A crash may leave any entry as the last one, so the startup code must accept every prefix of the
 /// log.
 #[test]

@@ -7,5 +7,6 @@
     reason = "test code, where a panic fails the test"
 )]
 
+pub mod golden;
 pub mod random;
 pub mod repetitions;

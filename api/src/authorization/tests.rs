@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, fmt::Write as _};
 
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
+use strongroom_testkit::golden::Golden;
 use uuid::Uuid;
 
 use super::{Authorization, AuthorizationConfig, Permission, token_roles};
@@ -16,9 +17,7 @@ use crate::{
     rest::operations::{TABLE, for_route, permissions},
 };
 
-const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/permissions.md");
-const BEGIN: &str =
-    "<!-- The table: written and checked by `cargo test -p strongroom-api authorization` -->\n";
+const BEGIN: &str = "<!-- The table: `make regenerate` writes it -->\n";
 const END: &str = "<!-- End of the table -->\n";
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
@@ -101,22 +100,8 @@ fn table() -> String {
 }
 
 #[test]
-fn the_document_says_who_may_do_what() {
-    let document = std::fs::read_to_string(DOCUMENT).unwrap();
-    let (head, rest) = document.split_once(BEGIN).unwrap();
-    let (written, tail) = rest.split_once(END).unwrap();
-    let now = table();
-    if written == now {
-        return;
-    }
-    if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
-        std::fs::write(DOCUMENT, format!("{head}{BEGIN}{now}{END}{tail}")).unwrap();
-        return;
-    }
-    for (was, is) in written.lines().zip(now.lines()).filter(|(was, is)| was != is).take(5) {
-        eprintln!("- {was}\n+ {is}");
-    }
-    panic!("the permissions changed: review the diff, then rerun with STRONGROOM_NEW_GOLDEN=1");
+fn golden_document_says_who_may_do_what() {
+    Golden::new("docs/reference/permissions.md").check_block(BEGIN, END, &table());
 }
 
 #[test]

@@ -4,8 +4,7 @@
 //! permissions for the projections, the console, and the few routes that need more control over
 //! HTTP.
 //!
-//! To regenerate the table in `docs/reference/permissions.md`, run `STRONGROOM_NEW_GOLDEN=1 cargo
-//! test -p strongroom-api authorization` and review the diff.
+//! `make regenerate` updates the table in `docs/reference/permissions.md`.
 
 use std::{collections::HashMap, iter, sync::LazyLock};
 

@@ -49,6 +49,7 @@ use strongroom_domain::{
         Utxo, UtxoSet,
     },
 };
+use strongroom_testkit::golden::{Golden, is_regenerating};
 
 /// The wallet's secp256k1 public key: the generator (SEC 2, section 2.4.1), so its private key is
 /// 1.
@@ -383,17 +384,17 @@ impl ApprovedWithdrawal {
         self.check().inspect(|_| self.write_fuzz_seed())
     }
 
-    /// If `STRONGROOM_NEW_SEEDS` is set, keeps the current attempt for the fuzz target `attempt`.
+    /// When regenerating fixtures, keeps the current attempt for the fuzz target `attempt`.
     /// Each family gets one seed of each length.
     fn write_fuzz_seed(&self) {
-        if std::env::var_os("STRONGROOM_NEW_SEEDS").is_none() {
+        if !is_regenerating() {
             return;
         }
         let known = (&self.active_wallet, &self.key, &self.tokens, self.attempts(), NOW);
         let unsigned = self.attempts().current.unsigned.as_slice();
         let name = format!("{}-{}", self.active_wallet.network.namespace(), unsigned.len());
         let seed = [serde_json::to_vec(&known).unwrap().as_slice(), b"\n", unsigned].concat();
-        std::fs::write(format!("../tests/fuzz/seeds/attempt-{name}"), seed).unwrap();
+        Golden::new(format!("tests/fuzz/seeds/attempt-{name}")).record(|| seed);
     }
 
     /// Like [`Self::verify_attempt`], but the logged fee differs from the transaction's cost by

@@ -49,13 +49,13 @@ fn next_policy(ledger: &TestLedger) -> Policy {
 }
 
 #[test]
-fn the_message_for_an_evidence_report_contains_its_hash() {
+fn golden_message_for_an_evidence_report_contains_its_hash() {
     same_text("evidence-report.v1.txt", &approval_message::evidence(LOG, Digest([7; 32])));
 }
 
 /// The amount is above the threshold, so the message also shows the time lock.
 #[test]
-fn a_withdrawal_approval_message_highlights_what_is_unusual() {
+fn golden_withdrawal_approval_message_highlights_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, WAITS_ABOVE + 1);
     ledger.execute(request).unwrap();
@@ -104,7 +104,7 @@ fn only_lightning_has_invoices() {
 }
 
 #[test]
-fn the_approval_message_for_a_policy_shows_what_would_change() {
+fn golden_approval_message_for_a_policy_shows_what_would_change() {
     let mut ledger = TestLedger::with_officers();
     let mut policy = next_policy(&ledger);
     let network = Network::LITECOIN_REGTEST;
@@ -129,7 +129,7 @@ fn the_approval_message_for_a_policy_shows_what_would_change() {
 }
 
 #[test]
-fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
+fn golden_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     let mut ledger = TestLedger::with_officers();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x49)), ..frost_plan() };
     let proposal = proposal_id(1);
@@ -145,7 +145,7 @@ fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
 }
 
 #[test]
-fn the_approval_message_for_a_ceremony_warns_of_each_waiver() {
+fn golden_approval_message_for_a_ceremony_warns_of_each_waiver() {
     use strongroom_domain::key::{Protocol, Waiver};
     let mut ledger = TestLedger::with_officers();
     let plan = CeremonyPlan {
@@ -223,7 +223,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
 }
 
 #[test]
-fn approval_messages_about_users_name_them_and_their_rights() {
+fn golden_approval_messages_about_users_name_them_and_their_rights() {
     for change in users_changes() {
         let name = format!("approve-{}.v1.txt", change.name().replace('_', "-"));
         same_text(
@@ -234,7 +234,7 @@ fn approval_messages_about_users_name_them_and_their_rights() {
 }
 
 #[test]
-fn the_approval_messages_for_releases_name_what_was_stopped() {
+fn golden_approval_messages_for_releases_name_what_was_stopped() {
     let mut ledger = TestLedger::with_officers();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let reason = "a report".to_owned();
@@ -254,7 +254,7 @@ fn the_approval_messages_for_releases_name_what_was_stopped() {
 }
 
 #[test]
-fn the_messages_about_halts_and_suspensions_name_the_officer_and_the_reason() {
+fn golden_messages_about_halts_and_suspensions_name_the_officer_and_the_reason() {
     let start = TestLedger::with_officers();
     let signed = start.signed_halt(OLA, "the server lies");
     let id = signed.halt.id(LOG);
@@ -280,7 +280,7 @@ fn the_messages_about_halts_and_suspensions_name_the_officer_and_the_reason() {
 }
 
 #[test]
-fn the_approval_messages_about_stuck_withdrawals_name_them() {
+fn golden_approval_messages_about_stuck_withdrawals_name_them() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let mut other = ledger.clone();
@@ -300,7 +300,7 @@ fn the_approval_messages_about_stuck_withdrawals_name_them() {
 }
 
 #[test]
-fn the_approval_message_for_a_proof_of_reserves_matches_its_golden_file() {
+fn golden_approval_message_for_a_proof_of_reserves_matches_its_golden_file() {
     let mut ledger = TestLedger::with_officers();
     same_text(
         "approve-prove-reserves.v1.txt",
@@ -309,7 +309,7 @@ fn the_approval_message_for_a_proof_of_reserves_matches_its_golden_file() {
 }
 
 #[test]
-fn the_genesis_message_shows_the_whole_governance_config() {
+fn golden_genesis_message_shows_the_whole_governance_config() {
     same_text("genesis.v1.txt", &approval_message::genesis(&governance_with_officers()));
 }
 
@@ -358,7 +358,7 @@ fn different_governance_configs_have_different_genesis_messages() {
 }
 
 #[test]
-fn the_approval_message_for_a_rollback_shows_what_is_abandoned() {
+fn golden_approval_message_for_a_rollback_shows_what_is_abandoned() {
     let head = |position, byte| {
         let position = Position::new(position).unwrap();
         Head { position, leaf: Digest([byte; 32]) }
@@ -368,7 +368,7 @@ fn the_approval_message_for_a_rollback_shows_what_is_abandoned() {
 }
 
 #[test]
-fn a_signers_confirmation_names_log_key_and_signer() {
+fn golden_signers_confirmation_names_log_key_and_signer() {
     let key = Bytes(vec![2; 33]);
     let package = Bytes(vec![7; 4]);
     let text = approval_message::confirmation(LOG, FROST_KEY, 1, signer(1), &key, &package);
@@ -376,7 +376,7 @@ fn a_signers_confirmation_names_log_key_and_signer() {
 }
 
 #[test]
-fn a_signers_abstention_names_log_transfer_and_signer() {
+fn golden_signers_abstention_names_log_transfer_and_signer() {
     same_text("abstention.v1.txt", &approval_message::abstention(LOG, transfer(1), signer(1)));
 }
 

@@ -171,7 +171,7 @@ fn a_trade_changes_all_balances_in_one_entry() {
 
 /// Supplements the golden files of `golden.rs`, which cover only one event of each type.
 #[test]
-fn a_book_transfer_is_written_as_in_its_golden_files() {
+fn golden_book_transfer_is_written_as_in_its_golden_files() {
     let mut ledger = exchange();
     let book_transfer = sale("trades", 1_000);
     post_book_transfer(&mut ledger, &book_transfer);

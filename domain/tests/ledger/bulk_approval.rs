@@ -109,7 +109,7 @@ fn signers_accept_bulk_approvals() {
 }
 
 #[test]
-fn the_approval_message_has_totals_and_every_warning() {
+fn golden_approval_message_has_totals_and_every_warning() {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000, 2_000]);
     let text = bulk_approval_message(&ledger.state, &proposals, ANN).unwrap();

@@ -303,7 +303,7 @@ fn an_unknown_screening_level_requires_manual_review() {
 }
 
 #[test]
-fn the_approval_message_lists_a_bounded_set_of_clients_and_their_status() {
+fn golden_approval_message_lists_a_bounded_set_of_clients_and_their_status() {
     let mut ledger = ledger_with_client_classes();
     let review_by = ledger.now.plus_seconds(DAY_S);
     propose_status(&mut ledger, 1, active("basic", review_by));

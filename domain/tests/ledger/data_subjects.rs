@@ -100,7 +100,7 @@ fn the_log_lists_what_must_be_erased_again_after_a_restore() {
 }
 
 #[test]
-fn the_personal_data_message_matches_the_golden_file() {
+fn golden_personal_data_message_matches_the_golden_file() {
     let ledger = everything();
     let text = approval_message::personal_data(LOG, &erased(ledger.now, &[Purpose::Contact]));
     same_text("personal-data.v1.txt", &text);

@@ -32,6 +32,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::names::any_failure;
 use strongroom_eventlog::EntryRef;
+use strongroom_testkit::golden::Golden;
 use uuid::Uuid;
 
 /// Returns the serialized names of all event and command types.
@@ -74,7 +75,7 @@ fn stored(name: &str) -> Vec<u8> {
     fs::read(&path).unwrap_or_else(|error| {
         panic!(
             "{}: {error}. A new command or event needs a golden file: let `histories` make one, \
-             run with STRONGROOM_NEW_GOLDEN=1 and commit what it writes",
+             run `make regenerate` and commit what it writes",
             path.display()
         )
     })
@@ -234,30 +235,23 @@ fn name_of(command: &Command) -> String {
     }
 }
 
-/// Writes a missing golden file if `STRONGROOM_NEW_GOLDEN` is set. Never overwrites an existing
-/// one.
-pub(crate) fn write_new(name: &str, bytes: &[u8]) {
-    if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() && !golden(name).exists() {
-        fs::write(golden(name), bytes).unwrap();
-    }
-}
-
 /// Asserts that `text`, typically a signed message, equals the golden file `name`.
 pub(crate) fn same_text(name: &str, text: &str) {
-    write_new(name, text.as_bytes());
-    let stored = fs::read_to_string(golden(name)).unwrap();
-    assert_eq!(text, stored, "{name}: the signed text has changed");
+    Golden::stored_format(golden(name)).check(text);
 }
 
 #[test]
-fn every_command_and_event_is_written_as_in_its_golden_file() {
-    let encoded = encoded_examples();
-    for name in names() {
-        let today = encoded.get(&name).unwrap_or_else(|| panic!("no history contains {name}"));
-        write_new(&format!("{name}.json"), today);
-        let today = String::from_utf8_lossy(today);
-        let stored = String::from_utf8(stored(&name)).unwrap();
-        assert_eq!(today, stored, "{name}: the encoding differs from the golden file");
+fn golden_every_command_and_event_is_written_as_in_its_golden_file() {
+    let (encoded, names) = (encoded_examples(), names());
+    for name in &names {
+        let today = encoded.get(name).unwrap_or_else(|| panic!("no history contains {name}"));
+        same_text(&format!("{name}.json"), std::str::from_utf8(today).unwrap());
+    }
+    for file in fs::read_dir(golden("")).unwrap() {
+        let file = file.unwrap().file_name().into_string().unwrap();
+        if file.strip_suffix(".json").is_some_and(|stem| names.iter().all(|name| name != stem)) {
+            Golden::stored_format(golden(&file)).check_absent();
+        }
     }
 }
 

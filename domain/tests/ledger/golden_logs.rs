@@ -7,16 +7,17 @@
 
 use crate::{
     calls,
-    golden::{golden, histories, write_new},
+    golden::{golden, histories},
     ledger::{WithoutContentCheck as _, entry_with_payload},
     rules, screenings,
 };
 use serde_json::Value;
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fmt::Display, fs};
 use strongroom_domain::{
     Reason, RecordedEntry, audit::VerifiedState, governance::NEWEST_PROTOCOL_VERSION,
     policy::EffectKind, proposal::Subject, reasons,
 };
+use strongroom_testkit::golden::Golden;
 
 /// The fields that may contain spaces, as suffixes of a path that starts with the name of the
 /// command or event. Anything else that explains something must be a [`Reason`].
@@ -73,20 +74,19 @@ fn logs_of_this_build() -> String {
     lines.into_values().collect()
 }
 
-/// Returns the contents of each protocol version's file, by file name. Writes the newest one if it
-/// is missing and `STRONGROOM_NEW_GOLDEN` is set.
+fn file_name(protocol_version: impl Display) -> String {
+    format!("logs-protocol-version-{protocol_version}.txt")
+}
+
+/// Returns the contents of each protocol version's file, by file name.
 fn stored_logs() -> BTreeMap<String, String> {
-    let name_of = |protocol_version| format!("logs-protocol-version-{protocol_version}.txt");
-    if !golden(&name_of(NEWEST_PROTOCOL_VERSION)).exists() {
-        write_new(&name_of(NEWEST_PROTOCOL_VERSION), logs_of_this_build().as_bytes());
-    }
     let read = |name: String| {
         let text = fs::read_to_string(golden(&name)).unwrap_or_else(|error| {
-            panic!("{name}: {error}. Run with STRONGROOM_NEW_GOLDEN=1 and commit what it writes")
+            panic!("{name}: {error}. Run `make regenerate` and commit what it writes")
         });
         (name, text)
     };
-    (1..=NEWEST_PROTOCOL_VERSION).map(name_of).map(read).collect()
+    (1..=NEWEST_PROTOCOL_VERSION).map(file_name).map(read).collect()
 }
 
 /// Verifies every log in a file, and panics at the first violation.
@@ -109,7 +109,8 @@ fn audit(name: &str, text: &str) {
 }
 
 #[test]
-fn stored_logs_still_verify() {
+fn golden_logs_still_verify() {
+    Golden::stored_format(golden(&file_name(NEWEST_PROTOCOL_VERSION))).record(logs_of_this_build);
     let logs = stored_logs();
     for (name, text) in &logs {
         audit(name, text);
@@ -120,7 +121,10 @@ fn stored_logs_still_verify() {
     let proposals = Subject::NAMES.iter().map(|name| format!("\"subject\":{{\"{name}\""));
     let is_missing = |part: &String| !logs.values().any(|text| text.contains(part));
     let missing: Vec<_> = rules.chain(proposals).filter(is_missing).collect();
-    assert!(missing.is_empty(), "no stored log has {missing:?}: add a history with it");
+    assert!(
+        missing.is_empty(),
+        "no stored log has {missing:?}: add a history with it, and run `make regenerate FORMATS=1`"
+    );
 }
 
 /// Asserts that `value` has spaces only in [`FREE_TEXT_FIELDS`], and only reasons from the catalog.

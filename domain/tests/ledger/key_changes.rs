@@ -453,7 +453,7 @@ fn no_command_of_a_change_of_shares_can_be_altered() {
 }
 
 #[test]
-fn approval_messages_show_the_participants_before_and_after() {
+fn golden_approval_messages_show_the_participants_before_and_after() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(quarantine(3)).unwrap();
     ledger

@@ -91,7 +91,7 @@ fn a_signer_has_the_label_that_its_initial_approvers_signed() {
 /// Renaming must not change the message of an open proposal, which approvers may already have
 /// signed.
 #[test]
-fn an_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
+fn golden_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
     ledger.execute(change_label(LabelTarget::Client(CLIENT), "Example Ltd")).unwrap();

@@ -696,7 +696,7 @@ fn the_node_pays_arbitrary_destinations_only_by_invoice() {
 
 /// An additional golden file: `golden.rs` keeps only one event of each type.
 #[test]
-fn the_log_stores_an_invoice_verbatim() {
+fn golden_log_stores_an_invoice_verbatim() {
     let mut ledger = refilled();
     let events = ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     let text = String::from_utf8(events[0].encode().unwrap()).unwrap();

@@ -1118,7 +1118,7 @@ fn attestations_are_dropped_when_a_proof_of_reserves_is_sealed() {
 }
 
 #[test]
-fn attestation_and_confirmation_messages_match_their_golden_files() {
+fn golden_attestation_and_confirmation_messages_match_their_golden_files() {
     let (ledger, facts) = with_each_kind_of_fact();
     let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);

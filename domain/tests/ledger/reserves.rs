@@ -431,7 +431,7 @@ fn forged_steps_of_an_epoch_are_refused() {
 }
 
 #[test]
-fn a_key_signs_for_an_epoch_its_liabilities_and_a_block() {
+fn golden_key_signs_for_an_epoch_its_liabilities_and_a_block() {
     let ledger = all_counted();
     let text = approval_message::reserve_proof(LOG, epoch(&ledger), LTC_WALLET).unwrap();
     same_text("reserve-proof.v1.txt", &text);

@@ -622,7 +622,7 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
 }
 
 #[test]
-fn the_approval_message_names_the_successor_and_the_fee_account() {
+fn golden_approval_message_names_the_successor_and_the_fee_account() {
     let mut ledger = ready();
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
     let text = ledger.approval_message(

@@ -97,6 +97,11 @@ fn read_list(ledger: &mut TestLedger, added: &[&str]) {
 /// Builds a log in which a list's file shrank from 100 entries to 94. The update is refused until a
 /// compliance quorum accepts the file.
 pub(crate) fn shrunken() -> TestLedger {
+    shrunken_with_message().0
+}
+
+/// Like [`shrunken`], and also returns the message that an approver signed.
+fn shrunken_with_message() -> (TestLedger, String) {
     let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
     ledger.wait(1);
@@ -105,19 +110,17 @@ pub(crate) fn shrunken() -> TestLedger {
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
-    same_text(
-        "approve-accept-list.v1.txt",
-        &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
-    );
+    let message = ledger.approval_message(proposal_id(1), BEN, Vote::Approve);
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(fewer).unwrap();
-    ledger
+    (ledger, message)
 }
 
 #[test]
-fn a_file_that_shrinks_sharply_needs_a_compliance_quorum() {
-    let ledger = shrunken();
+fn golden_list_that_shrinks_sharply_needs_a_compliance_quorum() {
+    let (ledger, message) = shrunken_with_message();
+    same_text("approve-accept-list.v1.txt", &message);
     assert_eq!(ledger.state.lists.addresses(&label("own")).count(), 0);
 }
 
@@ -151,7 +154,7 @@ fn no_list_update_can_be_omitted() {
 }
 
 #[test]
-fn the_signed_list_update_matches_its_golden_file() {
+fn golden_signed_list_update_matches_its_golden_file() {
     let ledger = ledger_with_sanctions_list();
     same_text(
         "list-read.v1.txt",

@@ -323,7 +323,7 @@ fn only_the_compliance_server_responds_to_open_checks() {
 }
 
 #[test]
-fn screening_messages_match_the_golden_files() {
+fn golden_screening_messages_match_the_golden_files() {
     let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let waiting = signed_by_server(

@@ -167,7 +167,7 @@ fn two_concurrent_proposals_create_only_one_sibling() {
 }
 
 #[test]
-fn the_approval_message_lists_the_rules_that_do_not_carry_over() {
+fn golden_approval_message_lists_the_rules_that_do_not_carry_over() {
     let mut ledger = ready();
     ledger.run(propose(&ledger, 0, extension(ORIGINAL, OTHER)));
     let text = ledger.approval_message(proposal_id(0), ANN, Vote::Approve);

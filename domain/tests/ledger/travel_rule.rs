@@ -180,7 +180,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
 }
 
 #[test]
-fn counterparty_and_hold_messages_match_the_golden_files() {
+fn golden_counterparty_and_hold_messages_match_the_golden_files() {
     let mut ledger = ledger_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(propose_as_compliance(&ledger, 1, counterparty)).unwrap();
@@ -229,7 +229,7 @@ fn ownership_result(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -
 }
 
 #[test]
-fn an_address_is_a_clients_own_only_with_a_recent_proof() {
+fn golden_address_is_a_clients_own_only_with_a_recent_proof() {
     let mut ledger = ledger_with_compliance_server();
     let mut policy = active_policy(&ledger);
     policy.version += 1;

@@ -18,10 +18,10 @@ use strongroom_projections::evidence::{
     AuditEvidence, Clause, Control, ControlDefect as Defect, EvidenceReport, Period, Standard,
     parse_moment, read_controls,
 };
+use strongroom_testkit::golden::Golden;
 use uuid::Uuid;
 
 const CONTROLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/controls");
-const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sample-report.html");
 const GUIDE: &str = include_str!("../../../docs/security/evidence.md");
 const MAPPINGS: &str = include_str!("../../../docs/security/ccss-dora.md");
 /// The standards that have a table in [`MAPPINGS`] instead of rows in [`GUIDE`].
@@ -102,20 +102,13 @@ fn a_proof_of_reserves_that_was_not_finished_is_an_exception() {
 }
 
 #[test]
-fn the_documentation_has_a_sample_of_todays_reports() {
+fn golden_documentation_has_a_sample_of_todays_reports() {
     let ledger = four_transfers();
     let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
     let report = evidence.report(controls(), None, Some("sample".to_owned())).unwrap();
     let page = report.page().unwrap();
-    if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
-        fs::write(SAMPLE, &page).unwrap();
-    }
-    let sample = fs::read_to_string(SAMPLE).unwrap();
-    assert_eq!(
-        without_hashes(&sample),
-        without_hashes(&page),
-        "reports have changed: run with STRONGROOM_NEW_GOLDEN=1, and commit {SAMPLE}"
-    );
+    Golden::new("docs/security/sample-report.html")
+        .check_normalized(&page, |text| without_hashes(text).join("\n"));
 }
 
 /// Covers only the clauses that were read.

@@ -2,11 +2,10 @@
 
 use crate::questions::request;
 use serde_json::Value;
-use std::{env, fmt::Write as _, fs, path::Path};
+use std::fmt::Write as _;
 use strongroom_domain::Digest;
 use strongroom_projections::{FORMAT, PROJECTIONS, View};
-
-const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/read-model.txt");
+use strongroom_testkit::golden::Golden;
 
 /// Returns all stored cells, in an order that doesn't depend on serde_json's features. Omits entry
 /// hashes and the IDs derived from them, which change whenever an event's format does.
@@ -31,23 +30,15 @@ fn content(view: &View<'_>) -> String {
 
 /// Otherwise servers would keep using their old read model.
 #[tokio::test]
-async fn a_changed_column_or_apply_function_needs_a_new_format() {
+async fn golden_changed_column_or_apply_function_needs_a_new_format() {
     let (_, projections, _directory) = request().await;
     let content = projections.view(|view| Ok(content(view))).unwrap();
     let format = format!("format {FORMAT}\n");
     let now = format!("{format}{}\n", Digest::sha256(content.as_bytes()));
-    let golden = fs::read_to_string(GOLDEN).unwrap_or_default();
-    if golden == now {
-        return;
-    }
+    let golden = Golden::new("projections/tests/golden/read-model.txt");
     assert!(
-        !golden.starts_with(&format),
+        golden.read().is_none_or(|stored| stored == now || !stored.starts_with(&format)),
         "the read model's content has changed: add 1 to FORMAT in projections/src/projections/mod.rs"
     );
-    assert!(
-        env::var_os("STRONGROOM_NEW_GOLDEN").is_some(),
-        "{GOLDEN} is of another format: run with STRONGROOM_NEW_GOLDEN=1 and commit what it writes"
-    );
-    fs::create_dir_all(Path::new(GOLDEN).parent().unwrap()).unwrap();
-    fs::write(GOLDEN, now).unwrap();
+    golden.check(&now);
 }

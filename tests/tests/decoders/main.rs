@@ -100,11 +100,12 @@ fn every_decoder_accepts_its_seeds_and_survives_its_findings() {
             if is_finding(&file) {
                 read(&bytes);
             } else if is_valid(&file) && !is_unchanged_message && !read(&bytes) {
-                refused.push(file);
+                // `scripts/regenerate` parses these lines.
+                refused.push(format!("refused seed: {file}"));
             }
         }
     }
-    assert!(refused.is_empty(), "{refused:#?}");
+    assert!(refused.is_empty(), "run `make regenerate`:\n{}", refused.join("\n"));
 }
 
 /// Covers every message that signers send one another, in all rounds of all protocols.

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use serde_json::Value;
+use strongroom_testkit::golden::{Golden, is_regenerating};
 
 use crate::decoders;
 
@@ -77,13 +78,19 @@ fn approval_seeds() -> BTreeMap<String, String> {
     seeds
 }
 
-/// Set `STRONGROOM_NEW_SEEDS=1` to also write the generated seeds to the corpus.
+/// Whether a seed is missing or refused. Most are random, so a mere difference doesn't count.
+fn is_stale(file: &str, generated: &[u8]) -> bool {
+    let Ok(stored) = std::fs::read(directory().join(file)) else { return true };
+    let (target, _) = file.split_once('-').unwrap();
+    stored != generated && is_valid(file) && !decoders::decoder(target)(&stored)
+}
+
+/// Under `make regenerate`, also replaces the stale seeds in the corpus.
 #[test]
-fn generated_seeds_are_accepted() {
-    let write = std::env::var_os("STRONGROOM_NEW_SEEDS").is_some();
+fn golden_generated_seeds_are_accepted() {
     let keep = |name: String, bytes: &[u8]| {
-        if write {
-            std::fs::write(directory().join(name), bytes).unwrap();
+        if is_regenerating() && is_stale(&name, bytes) {
+            Golden::new(directory().join(name)).record(|| bytes);
         }
     };
     let mut ecdsa_messages = 0;
@@ -122,9 +129,9 @@ fn generated_seeds_are_accepted() {
         assert!(decoders::decoder("codes")(bytes));
         keep(format!("codes-{number}"), bytes);
     }
-    if write {
+    if is_regenerating() {
         for (name, seed) in approval_seeds() {
-            keep(format!("approval-{name}"), seed.as_bytes());
+            Golden::new(directory().join(format!("approval-{name}"))).record(|| seed);
         }
     }
     keep("passkey-0".to_owned(), &decoders::passkey_seed());

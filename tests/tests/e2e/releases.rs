@@ -10,6 +10,7 @@ use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_testkit::golden::is_regenerating;
 
 /// The oldest release whose data this build can use.
 const RELEASE: &str = "0.9.0";
@@ -51,7 +52,7 @@ fn record(archive: &Path) {
 #[test]
 fn this_build_pays_from_the_wallets_of_a_release() {
     let archive = repository_file(&format!("tests/releases/{RELEASE}.tar.gz"));
-    if !archive.exists() && std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
+    if !archive.exists() && is_regenerating() {
         record(&archive);
     }
     let mut strongroom = Deployment::from_archive(&archive);

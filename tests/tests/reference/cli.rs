@@ -44,7 +44,7 @@ fn link(command: &CommandHelp) -> [String; 2] {
 }
 
 #[test]
-fn the_page_has_every_command_of_every_binary() {
+fn golden_page_has_every_command_of_every_binary() {
     let mut page = Markdown::default();
     page.table(["Binary", "Description"], BINARIES.iter().map(link));
     for help in all_commands() {

@@ -321,7 +321,7 @@ fn snake_case(variant: &syn::Ident) -> String {
 }
 
 #[test]
-fn the_page_has_every_setting_with_its_default() {
+fn golden_page_has_every_setting_with_its_default() {
     let mut generator = Generator::default();
     let mut blocks = Vec::new();
     for (section, path, name) in ROOTS {

@@ -89,7 +89,7 @@ fn reasons() -> Markdown {
 }
 
 #[test]
-fn the_page_has_every_code_and_reason() {
+fn golden_page_has_every_code_and_reason() {
     let mut problems = Problems(BTreeMap::new());
     problems.visit_file(&parse("api/src/rest/problem.rs"));
     assert!(problems.0.contains_key("not_found"));

@@ -59,7 +59,7 @@ fn state_rows(description: &str) -> Vec<[String; 2]> {
 }
 
 #[test]
-fn the_page_has_every_event_and_state() {
+fn golden_page_has_every_event_and_state() {
     let schemas = &strongroom_api::rest::document()["components"]["schemas"];
     let objects = &schemas["EventData"]["discriminator"]["mapping"];
     let types = items(&schemas["Event"]["properties"]["type"]["enum"]).map(text).map(|name| {

@@ -79,7 +79,7 @@ impl Schema {
 }
 
 #[test]
-fn the_page_has_every_operation_and_type() {
+fn golden_page_has_every_operation_and_type() {
     let parsed = parse_schema(strongroom_api::graphql::sdl().unwrap()).unwrap();
     let types = parsed.definitions.into_iter().filter_map(|definition| {
         let TypeSystemDefinition::Type(definition) = definition else { return None };

@@ -1,7 +1,7 @@
 //! Generates the reference pages in `docs/reference/` from the code, and fails if one is stale.
 //!
 //! A page has hand-written prose and [generated blocks](page::check_block). To rewrite the blocks:
-//! `STRONGROOM_NEW_GOLDEN=1 scripts/cargo test --tests the_page_`.
+//! `make regenerate`.
 
 #![expect(
     clippy::unwrap_used,

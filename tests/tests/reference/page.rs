@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use strongroom_testkit::golden::Golden;
+
 /// Resolves a path relative to the repository's root.
 pub(crate) fn in_repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(path)
@@ -15,25 +17,13 @@ pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(in_repository(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Asserts that the block `name` of a reference page holds `content`. With
-/// `STRONGROOM_NEW_GOLDEN`, rewrites the block instead, so only one test may own each page.
+/// Asserts that the block `name` of a reference page holds `content`. Under
+/// `make regenerate`, rewrites the block instead, so only one test may own each page.
 pub(crate) fn check_block(page: &str, name: &str, content: &Markdown) {
     let path = format!("docs/reference/{page}");
     let begin = format!("<!-- Generated from the code, don't edit: {name} -->\n");
     let end = "<!-- End of generated text -->\n";
-    let stored = read(&path);
-    let (head, rest) = stored.split_once(&begin).unwrap_or_else(|| panic!("{path} lacks {begin}"));
-    let (_, tail) = rest.split_once(end).unwrap_or_else(|| panic!("{path} lacks {end}"));
-    let current = format!("{head}{begin}\n{}{end}{tail}", content.0);
-    if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
-        fs::write(in_repository(&path), current).unwrap();
-        return;
-    }
-    let difference = stored.lines().zip(current.lines()).find(|(old, new)| old != new);
-    assert!(
-        stored == current,
-        "{path} is stale: set STRONGROOM_NEW_GOLDEN=1, and review the diff. First change: {difference:#?}"
-    );
+    Golden::new(path).check_block(&begin, end, &format!("\n{}", content.0));
 }
 
 /// A sequence of Markdown blocks.

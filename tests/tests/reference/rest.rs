@@ -100,7 +100,7 @@ fn describe_operation(page: &mut Markdown, method: &str, path: &str, operation: 
 }
 
 #[test]
-fn the_page_has_every_operation() {
+fn golden_page_has_every_operation() {
     let mut by_tag: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (path, methods) in entries(&document()["paths"]) {
         for (method, operation) in entries(methods) {
@@ -121,7 +121,7 @@ fn the_page_has_every_operation() {
 }
 
 #[test]
-fn the_page_of_schemas_has_every_schema() {
+fn golden_page_of_schemas_has_every_schema() {
     let mut page = Markdown::default();
     for (name, schema) in entries(&document()["components"]["schemas"]) {
         page.heading(2, name);

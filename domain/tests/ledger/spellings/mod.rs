@@ -6,11 +6,11 @@
 
 mod scanner;
 
-use crate::golden::{golden, write_new};
+use crate::golden::golden;
 use scanner::Scanner;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use std::{any::type_name, fmt::Display, fs};
+use std::{any::type_name, fmt::Display};
 use strongroom_domain::{
     AccountId, Actor, ClientId, DepositId, ErrorCode, KeyId, Network, ProposalId, ScreeningId,
     SignerId, Stream, TransferId, UserId, WalletId,
@@ -19,6 +19,7 @@ use strongroom_domain::{
     proposal::Subject,
     screening::ScreeningCheck,
 };
+use strongroom_testkit::golden::Golden;
 use uuid::Uuid;
 
 const GOLDEN_FILE: &str = "spellings.txt";
@@ -158,7 +159,7 @@ fn differences(types: &[TypeSpellings], pinned: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_serialized_field_and_variant_is_pinned() {
+fn golden_every_serialized_field_and_variant_is_pinned() {
     let mut scanner = Scanner::default();
     for directory in CRATES {
         scanner.scan_crate(directory);
@@ -171,18 +172,10 @@ fn every_serialized_field_and_variant_is_pinned() {
     types.extend(generated_types());
     types.sort_by(|left, right| left.text.cmp(&right.text));
     let paragraphs: Vec<_> = types.iter().map(|spellings| spellings.text.as_str()).collect();
-    write_new(GOLDEN_FILE, format!("{}\n", paragraphs.join("\n\n")).as_bytes());
-
-    let pinned = fs::read_to_string(golden(GOLDEN_FILE)).unwrap_or_else(|error| {
-        panic!("{GOLDEN_FILE}: {error}. Run with STRONGROOM_NEW_GOLDEN=1 and commit what it writes")
+    let current = format!("{}\n", paragraphs.join("\n\n"));
+    Golden::stored_format(golden(GOLDEN_FILE)).check_with(&current, |pinned| {
+        let report = differences(&types, pinned).join("\n");
+        let advice = "To rename only the Rust identifier, use `#[serde(rename = \"…\")]`.";
+        (!report.is_empty()).then(|| format!("\n\n{report}\n\n{advice}"))
     });
-    let report = differences(&types, &pinned);
-    assert!(
-        report.is_empty(),
-        "stored spellings differ from domain/tests/golden/{GOLDEN_FILE}:\n\n{}\n\n\
-         To rename only the Rust identifier, keep its spelling with `#[serde(rename = \"…\")]`. \
-         To add or change a spelling, delete that file, run this test with \
-         STRONGROOM_NEW_GOLDEN=1, and review the diff. See docs/internals/protocol-versions.md.",
-        report.join("\n")
-    );
 }

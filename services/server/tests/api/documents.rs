@@ -1,14 +1,14 @@
 //! The published API descriptions: both OpenAPI documents, the GraphQL schema and the reference
-//! page. `STRONGROOM_NEW_GOLDEN=1 scripts/cargo test --tests documents::` rewrites the checked-in
-//! files.
+//! page. `make regenerate` rewrites the checked-in files.
 
-use std::{collections::BTreeSet, env, fs, path::Path};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 use strongroom_api::{
     graphql::sdl,
     rest::{Audience, admin_document, document, public_document},
 };
+use strongroom_testkit::golden::Golden;
 
 use crate::home::ServerHome;
 
@@ -24,19 +24,13 @@ fn routes(described: &Value) -> BTreeSet<(String, String)> {
 }
 
 #[test]
-fn the_checked_in_files_are_up_to_date() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
+fn golden_checked_in_files_are_up_to_date() {
     for (name, current) in [
         ("openapi.json", format!("{:#}\n", public_document())),
         ("openapi-admin.json", format!("{:#}\n", admin_document())),
         ("schema.graphql", sdl().unwrap()),
     ] {
-        let file = directory.join(name);
-        if env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
-            fs::write(&file, &current).unwrap();
-        }
-        let is_current = fs::read_to_string(&file).is_ok_and(|stored| stored == current);
-        assert!(is_current, "{name} is outdated: set STRONGROOM_NEW_GOLDEN=1, and review the diff");
+        Golden::new(format!("docs/reference/{name}")).check(&current);
     }
 }
 

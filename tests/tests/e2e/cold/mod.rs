@@ -109,7 +109,7 @@ fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
 
 /// A 3-of-5 wallet with three air-gapped signers, an online signer, and a PSBT cosigner.
 #[test]
-fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
+fn golden_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo", "geneva"], false);
     let desk = &strongroom.desk;

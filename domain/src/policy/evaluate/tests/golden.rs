@@ -2,14 +2,14 @@
 //!
 //! Reason codes and parameters are part of the log format, because readers of the log re-evaluate
 //! the policy and must get identical bytes. This test compares passing and refusing verdicts of the
-//! first 13 kinds of rule with `decisions.json`. To regenerate that file, delete it and set
-//! `STRONGROOM_NEW_GOLDEN`.
+//! first 13 kinds of rule with `decisions.json`.
 
 use crate::{
     Amount, WalletId,
     policy::{tests::inputs::*, *},
 };
-use std::{collections::BTreeSet, env, fs, path::Path};
+use std::collections::BTreeSet;
+use strongroom_testkit::golden::Golden;
 
 fn rules() -> Vec<PolicyRule> {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
@@ -81,7 +81,7 @@ fn inputs() -> Vec<TestTransfer> {
 }
 
 #[test]
-fn the_reasons_of_decisions_match_the_golden_file() {
+fn golden_reasons_of_decisions_match_the_golden_file() {
     let mut policy = policy(rules());
     let mut decisions: Vec<_> = inputs().iter().map(|input| input.evaluate(&policy)).collect();
     policy.rules.clear();
@@ -91,13 +91,5 @@ fn the_reasons_of_decisions_match_the_golden_file() {
     // Later kinds of rule check their verdicts in their own files.
     assert_eq!(kinds.len(), 13, "a kind is missing: {kinds:?}");
     let written = serde_json::to_string_pretty(&decisions).expect("JSON") + "\n";
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/policy/evaluate/decisions.json");
-    if !path.exists() && env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
-        fs::write(&path, &written).expect("a file");
-    }
-    let stored = fs::read_to_string(&path).expect("decisions.json");
-    assert_eq!(
-        written, stored,
-        "the format of the log has changed: see docs/internals/protocol-versions.md"
-    );
+    Golden::stored_format("domain/src/policy/evaluate/decisions.json").check(&written);
 }

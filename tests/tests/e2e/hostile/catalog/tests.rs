@@ -3,14 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use strongroom_domain::ErrorCode;
+use strongroom_testkit::golden::Golden;
 
 use super::{Expected, cases, groups};
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 fn told(response: Expected) -> String {
     match response {
@@ -25,7 +22,7 @@ fn told(response: Expected) -> String {
 fn document() -> String {
     let mut text = format!(
         "# What a compromised server tries\n\n\
-         Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalog`; the same\n\
+         Written by `make regenerate` from the catalog in `tests/tests/e2e/hostile/catalog`. A\n\
          test fails where this page and the tests disagree.\n\n\
          {} cases. Each is tried on real signers by an attacker who has the server's TLS key and writes any\n\
          log, and who never has a user's key or a signer's (`tests/tests/e2e/hostile`). The signers are\n\
@@ -106,15 +103,6 @@ fn the_catalog_has_a_case_for_each_rule_of_a_signer() {
 }
 
 #[test]
-fn the_document_is_the_catalog() {
-    let path = root().join("tests/tests/e2e/hostile/README.md");
-    let text = document();
-    if std::env::var_os("STRONGROOM_NEW_HOSTILE").is_some() {
-        std::fs::write(&path, &text).unwrap();
-    }
-    let written = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        written == text,
-        "tests/tests/e2e/hostile/README.md is not the catalog: see its second line"
-    );
+fn golden_document_is_the_catalog() {
+    Golden::new("tests/tests/e2e/hostile/README.md").check(&document());
 }

@@ -18,6 +18,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_sandbox::logged::events;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::FEE};
+use strongroom_testkit::golden::Golden;
 use strongroom_transport::TlsKey;
 use uuid::Uuid;
 
@@ -224,8 +225,8 @@ impl Reader<'_> {
 
 /// Saves the signer's files for the tests in `signer/tests/torn.rs` and as seeds of the fuzzer.
 fn keep_files(reader: &Reader<'_>) {
-    keep("../../../signer/tests/life/log.jsonl", &reader.file("log.jsonl"));
-    keep("../../../signer/tests/life/journal", &reader.file("journal"));
+    Golden::stored_format("signer/tests/life/log.jsonl").record(|| reader.file("log.jsonl"));
+    Golden::stored_format("signer/tests/life/journal").record(|| reader.file("journal"));
     let first = |file: &str, lines: usize| -> Vec<u8> {
         let bytes = reader.file(file);
         bytes.split_inclusive(|byte| *byte == b'\n').take(lines).flatten().copied().collect()

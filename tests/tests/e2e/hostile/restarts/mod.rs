@@ -15,6 +15,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
 };
+use strongroom_testkit::golden::Golden;
 use strongroom_testkit::repetitions::is_exhaustive;
 
 use super::cluster::Cluster;
@@ -80,12 +81,9 @@ impl Strike {
     }
 }
 
-/// Saves a real message as a seed of `tests/fuzz`, if this was requested.
+/// Saves a real message as a seed of `tests/fuzz`, when regenerating fixtures.
 fn keep(name: &str, bytes: &[u8]) {
-    if std::env::var_os("STRONGROOM_NEW_SEEDS").is_some() {
-        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds");
-        std::fs::write(directory.join(name), bytes).unwrap();
-    }
+    Golden::new(format!("tests/fuzz/seeds/{name}")).record(|| bytes);
 }
 
 /// Saves a request and its response as they are sent, one of each kind.

@@ -101,4 +101,26 @@ must(!accepted({ ...lie, sourceOutputs: hidden }), 'a signature spends CashToken
 const more = lie.sourceOutputs.map((output, n) => (n === 0 ? { ...output, valueSatoshis: output.valueSatoshis + 1n } : output));
 must(!accepted({ ...lie, sourceOutputs: more }), 'a signature does not cover the amounts');
 
-console.log(JSON.stringify({ payments, others }, null, 1));
+// The sighash preimage of the second of five inputs, which spend both kinds of lock.
+const five = [0, 1, 2, 3, 4];
+const mixed = five.map((n) => locks[n % 2 ? 'script' : 'key'](`0/${n}`));
+const outputs = (amount) => mixed.map(({ locking }, n) => ({ lockingBytecode: locking, valueSatoshis: BigInt(amount + n) }));
+const inputs = five.map((n) => ({
+  outpointTransactionHash: L.hexToBin(coin(n).txid),
+  outpointIndex: n,
+  sequenceNumber: n,
+  unlockingBytecode: L.encodeDataPush(mixed[n].revealed),
+}));
+const transaction = { version: 2, locktime: 7, inputs, outputs: outputs(3_000) };
+const sourceOutputs = outputs(4_000);
+const signing = {
+  transaction: text(L.encodeTransactionBCH(transaction)),
+  spent: text(L.encodeTransactionOutputs(sourceOutputs)),
+  script: text(mixed[1].covered),
+  preimage: text(L.generateSigningSerializationBCH(
+    { inputIndex: 1, sourceOutputs, transaction },
+    { coveredBytecode: mixed[1].covered, signingSerializationType: Uint8Array.of(0x61) },
+  )),
+};
+
+console.log(JSON.stringify({ payments, others, signing }, null, 1));

@@ -1,4 +1,4 @@
-//! Tests ABI encoding and decoding through the node clients, with real logs, malformed logs and
+//! Tests ABI encoding and decoding through the node clients, with valid logs, malformed logs and
 //! call data.
 //!
 //! Topics and selectors are literals, so that these tests don't depend on the declarations that
@@ -14,6 +14,8 @@ use strongroom_domain::{Address, Amount, Asset, Network, Priority, Tokens};
 const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
 const TRANSFER_SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
 const TRANSFER_BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
+/// `Approval` of ERC-20 and ERC-721.
+const APPROVAL: &str = "8c5be1e5ebec7d5bd14f71427d1e84f3dd0314c0f7b2291e5b200ac8c7c3b925";
 
 // Addresses as ABI words. `block_5_with` treats `FROM` as external and `TO` as ours.
 const FROM: &str = "0000000000000000000000000000000000000000000000000000000000000666";
@@ -28,27 +30,102 @@ fn words(numbers: &[u128]) -> String {
     numbers.iter().map(|number| format!("{number:064x}")).collect::<Vec<_>>().concat()
 }
 
-/// `chains/tests/vectors/SOURCES.md` documents the source of the block.
+fn log(contract: u8, event: &str, indexed: &[u128], data: &str) -> Value {
+    let mut topics = vec![format!("0x{event}")];
+    topics.extend(indexed.iter().map(|argument| format!("0x{argument:064x}")));
+    json!({ "address": format!("0x{contract:040x}"), "topics": topics, "data": format!("0x{data}") })
+}
+
+/// Returns the value and the logs of each transaction in a block. The one without logs reverts.
+/// Contracts 1 and 2 are ERC-20 tokens, 3 and 4 are ERC-721, 5 is ERC-1155, and 6 is no token.
+fn busy_block() -> [(u8, Vec<Value>); 7] {
+    let other = &"e0".repeat(32);
+    let erc20 = |token, from, to, amount| log(token, TRANSFER, &[from, to], &words(&[amount]));
+    let mint = |item| [log(3, other, &[item, 11], ""), log(3, TRANSFER, &[0, 11, item], "")];
+    // A router wraps ether, pays itself, trades with a pool and unwraps the rest.
+    let swap = vec![
+        log(2, other, &[13], &words(&[90])),
+        erc20(2, 13, 13, 90),
+        erc20(1, 6, 11, 40),
+        erc20(2, 13, 6, 80),
+        log(6, other, &[13, 11], &"ff".repeat(160)),
+        log(2, other, &[13], &words(&[10])),
+    ];
+    // A marketplace sells an item whose ID takes all 256 bits.
+    let sale = vec![
+        log(6, other, &[12, 11], &words(&[1; 25])),
+        log(5, TRANSFER_SINGLE, &[6, 12, 11], &("fedcba98".repeat(8) + &words(&[1]))),
+    ];
+    let mint_and_burn = vec![
+        erc20(1, 0, 11, 1 << 70),
+        log(1, other, &[12, 1, 2], &words(&[3])),
+        erc20(1, 12, 0, 5),
+    ];
+    [
+        (0, vec![erc20(1, 12, 11, 700)]),
+        (90, swap),
+        (0, mint_and_burn),
+        (9, Vec::new()),
+        (0, (21..25).flat_map(mint).collect()),
+        // Only its first topic distinguishes an approval from a transfer.
+        (0, vec![log(4, APPROVAL, &[12, 0, 8], ""), log(4, TRANSFER, &[12, 11, 8], "")]),
+        (9, sale),
+    ]
+}
+
 #[tokio::test]
-async fn a_mainnet_block_yields_its_token_deposits() {
-    let vector = include_str!("../../../tests/vectors/ethereum-block-17053184.json");
-    let vector: Value = serde_json::from_str(vector).unwrap();
-    let tokens: Vec<(String, String)> = serde_json::from_value(vector["tokens"].clone()).unwrap();
-    let tokens = Tokens(tokens.iter().flat_map(|(asset, id)| admitted(asset, id).1.0).collect());
+async fn a_busy_block_yields_its_token_deposits() {
+    let standards = (1..).zip(["erc20", "erc20", "erc721", "erc721", "erc1155"]);
+    let tokens = standards.flat_map(|(n, standard)| {
+        admitted(&format!("ethereum/t{n}"), &format!("{standard}:0x{n:040x}")).1.0
+    });
+    let tokens = Tokens(tokens.collect());
+    let hash = "ab".repeat(32);
+    let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
+    for (n, (wei, logs)) in busy_block().into_iter().enumerate() {
+        let id = format!("0x{n:064x}");
+        let status = if logs.is_empty() { "0x0" } else { "0x1" };
+        let [from, to] = [12, 6].map(|account| format!("0x{account:040x}"));
+        transactions
+            .push(json!({ "hash": id, "from": from, "to": to, "value": format!("{wei:#x}") }));
+        receipts.push(
+            json!({ "transactionHash": id, "blockHash": hash, "status": status, "logs": logs }),
+        );
+    }
+    let block =
+        json!({ "number": "0x5", "hash": hash, "parentHash": hash, "transactions": transactions });
     let responses = vec![
         ("eth_chainId", json!("0x1")),
-        ("eth_getBlockByNumber", vector["block"].clone()),
-        ("eth_getBlockReceipts", vector["receipts"].clone()),
+        ("eth_getBlockByNumber", block),
+        ("eth_getBlockReceipts", json!(receipts)),
     ];
     let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
-    let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
+    let block = node.block(5, &tokens, &mut |_| true).await.unwrap().unwrap();
     let describe =
         |IncomingPayment { locator, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
             let from = source_addresses.as_ref().unwrap().first().unwrap();
             format!("{locator} {asset} {} {from} {to}", amount.units()).to_lowercase()
         };
+    let item = "t5#115277457743973428336405465003235178034469640937552559202316152950630081411736";
+    let expected = [
+        (0, 0, "t1", 700, 12, 11),
+        (1, 0, "t2", 90, 13, 13),
+        (1, 1, "t1", 40, 6, 11),
+        (1, 2, "t2", 80, 13, 6),
+        (2, 0, "t1", 1_u128 << 70, 0, 11),
+        (2, 1, "t1", 5, 12, 0),
+        (4, 0, "t3#21", 1, 0, 11),
+        (4, 1, "t3#22", 1, 0, 11),
+        (4, 2, "t3#23", 1, 0, 11),
+        (4, 3, "t3#24", 1, 0, 11),
+        (5, 0, "t4#8", 1, 12, 11),
+        (6, 0, item, 1, 12, 11),
+    ]
+    .map(|(transaction, index, asset, amount, from, to)| {
+        format!("{transaction:064x}#{index} ethereum/{asset} {amount} 0x{from:040x} 0x{to:040x}")
+    });
     let deposits = block.arrivals.iter().filter(|arrival| !arrival.asset.is_native());
-    assert_eq!(json!(deposits.map(describe).collect::<Vec<_>>()), vector["deposits"]);
+    assert_eq!(deposits.map(describe).collect::<Vec<_>>(), expected);
 }
 
 /// Scans a block that contains the given log followed by a valid one. Returns the amounts that the

@@ -1,4 +1,4 @@
-//! Tests deposits that contracts send: mainnet traces, missing traces, EIP-7708 logs, and the
+//! Tests deposits that contracts send: nested calls, missing traces, EIP-7708 logs, and the
 //! equivalents on Tron and Starknet.
 
 use super::{Responses, USDC, admitted, evm_block, evm_receipt, serve};
@@ -44,27 +44,86 @@ fn receipts() -> [Value; 2] {
     [2, 3].map(evm_receipt)
 }
 
+fn call(from: u32, to: u32, wei: u128, calls: &[Value]) -> Value {
+    let [from, to] = [from, to].map(account);
+    let mut frame = json!({ "type": "CALL", "from": from, "to": to, "value": format!("{wei:#x}") });
+    if !calls.is_empty() {
+        frame["calls"] = json!(calls);
+    }
+    frame
+}
+
+/// A proxy's call to its implementation, which repeats the value but moves nothing.
+fn delegate(proxy: u32, wei: u128, calls: &[Value]) -> Value {
+    let mut frame = call(proxy, 0x99, wei, calls);
+    frame["type"] = json!("DELEGATECALL");
+    frame
+}
+
+fn failed(error: &str, mut frame: Value) -> Value {
+    frame["error"] = json!(error);
+    frame
+}
+
+/// Returns traces in the shapes that common contracts produce, each with the recipients and amounts
+/// of its deposits. Account 1 calls contract 2, and contract 3 is wrapped ether.
+fn nested_payments() -> Vec<(Value, Vec<(u32, u128)>)> {
+    let root = |wei, calls: &[Value]| call(1, 2, wei, calls);
+    let pay = |from, to, wei| call(from, to, wei, &[]);
+    let pay_proxy = |from, to, wei| call(from, to, wei, &[delegate(to, wei, &[])]);
+    let unwrap = |owner, wei| call(owner, 3, 0, &[pay(3, owner, wei)]);
+    let adapter = delegate(4, 9, &[call(4, 5, 8, &[pay(5, 3, 8)]), pay_proxy(4, 6, 1)]);
+    let bridge = call(2, 4, 0, &[delegate(4, 0, &[pay(4, 1, 9)])]);
+    vec![
+        // A withdrawal, then purchases without and with a refund.
+        (root(0, &[pay(2, 1, 9)]), vec![(1, 9)]),
+        (root(9, &[pay(2, 3, 9)]), vec![(3, 9)]),
+        (root(9, &[pay(2, 3, 7), pay(2, 1, 2)]), vec![(3, 7), (1, 2)]),
+        (root(9, &[pay(2, 3, 9), unwrap(2, 2), pay(2, 1, 2)]), vec![(3, 9), (1, 2)]),
+        // Sales for more than 64 bits of wei, with a fee, and through an intermediary.
+        (root(0, &[unwrap(2, 1 << 70), pay(2, 1, 1 << 70)]), vec![(1, 1 << 70)]),
+        (root(0, &[unwrap(2, 9), pay(2, 4, 1), pay(2, 1, 8)]), vec![(4, 1), (1, 8)]),
+        (
+            root(0, &[call(2, 4, 0, &[unwrap(4, 9), pay(4, 2, 9)]), pay(2, 1, 9)]),
+            vec![(4, 9), (1, 9)],
+        ),
+        // A marketplace pays three recipients, or one of them twice.
+        (root(9, &[pay(2, 4, 6), pay(2, 5, 1), pay_proxy(2, 6, 2)]), vec![(4, 6), (5, 1), (6, 2)]),
+        (root(9, &[pay(2, 4, 1), pay(2, 5, 2), pay(2, 5, 6)]), vec![(4, 1), (5, 8)]),
+        // Proxies forward all or part of the value, or pay from their balance.
+        (root(9, &[delegate(2, 9, &[pay_proxy(2, 4, 1)])]), vec![(4, 1)]),
+        (root(9, &[delegate(2, 9, &[pay(2, 4, 8), pay_proxy(2, 5, 1)])]), vec![(4, 8), (5, 1)]),
+        (root(9, &[delegate(2, 9, &[delegate(2, 9, &[pay(2, 4, 9)])])]), vec![(4, 9)]),
+        (root(9, &[delegate(2, 9, &[delegate(2, 9, &[pay(2, 4, 7)])])]), vec![(4, 7)]),
+        (root(9, &[call(2, 4, 9, &[adapter])]), vec![(4, 9), (5, 8), (3, 8), (6, 1)]),
+        (root(0, &[delegate(2, 0, &[bridge])]), vec![(1, 9)]),
+        // A revert also undoes the calls that succeeded.
+        (failed("execution reverted", root(9, &[pay(2, 3, 9)])), vec![]),
+        (
+            failed("execution reverted", root(9, &[failed("out of gas", delegate(2, 9, &[]))])),
+            vec![],
+        ),
+    ]
+}
+
 #[tokio::test]
-async fn every_contract_payment_in_a_mainnet_block_is_a_deposit() {
-    let vector = include_str!("../../../tests/vectors/ethereum-traces-17053184.json");
-    let rows: Vec<Value> = serde_json::from_str(vector).unwrap();
-    let mut count = 0;
-    for row in rows {
-        let [id, trace, paid] = ["txid", "trace", "paid"].map(|field| &row[field]);
+async fn every_nested_contract_payment_is_a_deposit() {
+    for (trace, paid) in nested_payments() {
+        let id = "ab".repeat(32);
+        let status = if trace["error"].is_null() { "0x1" } else { "0x0" };
         let mut block = evm_block();
         block["transactions"] = json!([{ "hash": id, "from": trace["from"], "to": trace["to"], "value": trace["value"] }]);
-        let receipts = json!([{ "transactionHash": id, "blockHash": block["hash"], "status": row["status"], "logs": [] }]);
+        let receipts = json!([{ "transactionHash": id, "blockHash": block["hash"], "status": status, "logs": [] }]);
         let responses = evm_node(block, receipts, json!([{ "txHash": id, "result": trace }]));
         let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
-        let mut is_ours = |address: &Address| trace["to"] != address.as_str().to_lowercase();
+        let mut is_ours = |address: &Address| trace["to"] != address.as_str();
         let block = node.block(5, &Tokens::default(), &mut is_ours).await.unwrap().unwrap();
-        let deposits = block.arrivals.iter().map(|arrival| {
-            (arrival.to.as_str().to_lowercase(), arrival.amount.units().to_string())
-        });
-        assert_eq!((&deposits.collect::<Value>(), block.trace_gap), (paid, None), "{id}");
-        count += block.arrivals.len();
+        assert_eq!((block.arrivals.len(), block.trace_gap), (paid.len(), None), "{trace}");
+        for (to, wei) in paid {
+            let deposit = block.arrivals.iter().find(|arrival| arrival.to.as_str() == account(to));
+            assert_eq!(deposit.map(|deposit| deposit.amount.units()), Some(wei), "{to} in {trace}");
+        }
     }
-    assert_eq!(count, 39);
 }
 
 #[tokio::test]

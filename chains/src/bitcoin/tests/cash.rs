@@ -11,7 +11,6 @@ use bitcoin::{
     Script, Transaction, TxOut,
     consensus::encode::{deserialize, serialize},
     hashes::{Hash as _, sha256d},
-    script::Instruction,
     sighash::SighashCache,
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -110,19 +109,14 @@ fn a_segwit_destination_has_no_address() {
     }
 }
 
-/// The vector file has a transaction and the outputs that it spends. The unlocking script of input
-/// 1 pushes the expected sighash preimage, one more item, and the covered script.
 #[test]
 fn the_sighash_preimage_matches_libauth() {
-    let lines = include_str!("../../../tests/vectors/bitcoin-cash-signing.txt").lines();
-    let lines: Vec<Vec<u8>> = lines.map(|line| hex::decode(line).unwrap()).collect();
-    let transaction: Transaction = deserialize(&lines[0]).unwrap();
-    let spent: Vec<TxOut> = deserialize(&lines[1]).unwrap();
-    let parts = transaction.input[1].script_sig.instructions().map(|part| match part.unwrap() {
-        Instruction::PushBytes(bytes) => bytes.as_bytes().to_vec(),
-        Instruction::Op(other) => panic!("{other}"),
-    });
-    let [expected, _, script] = <[Vec<u8>; 3]>::try_from(parts.collect::<Vec<_>>()).unwrap();
+    let vectors = include_str!("../../../tests/vectors/bitcoin-cash.json");
+    let vectors: serde_json::Value = serde_json::from_str(vectors).unwrap();
+    let [transaction, spent, script, expected] = ["transaction", "spent", "script", "preimage"]
+        .map(|field| hex::decode(vectors["signing"][field].as_str().unwrap()).unwrap());
+    let transaction: Transaction = deserialize(&transaction).unwrap();
+    let spent: Vec<TxOut> = deserialize(&spent).unwrap();
     let utxos: Vec<u8> = spent.iter().flat_map(serialize).collect();
     let mut cache = SighashCache::new(&transaction);
     let script = Script::from_bytes(&script);

@@ -1,15 +1,11 @@
-//! Tests against real lists. `un.xml` holds five entries from the UN list of 27 February 2026.
-//! `ofac-names.tsv` (July 2021) and `ofac-addresses.tsv` (September 2024, with the list's labels)
-//! are extracts of OFAC's list. They come from the test data of github.com/moov-io/watchman (Apache
-//! 2.0) and from github.com/0xB10C/ofac-sanctioned-digital-currency-addresses (MIT).
+//! Tests with lists that we wrote in the publishers' formats. The entries of `un.xml` are fictional,
+//! as are the addresses that `addresses.mjs` generates.
 
 use crate::{Entry, File, InvalidFile, ListSource, Name, SanctionedNames, day};
-use std::collections::BTreeMap;
 use strongroom_chains::equivalent_addresses;
 
 const UN: &str = include_str!("tests/un.xml");
-const OFAC_NAMES: &str = include_str!("tests/ofac-names.tsv");
-const OFAC_ADDRESSES: &str = include_str!("tests/ofac-addresses.tsv");
+const ADDRESSES: &str = include_str!("tests/addresses.tsv");
 /// OFAC's format, with the structure that two other projects quote from files of autumn 2026.
 const OFAC: &str = r#"<?xml version="1.0" standalone="yes"?>
 <sdnList xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xmlns="https://sanctionslistservice.ofac.treas.gov/api/PublicationPreview/exports/XML">
@@ -53,7 +49,7 @@ fn the_file_of_every_publisher_is_read() {
     let un = read("un", UN).unwrap();
     assert_eq!(un.published, Some(day("2026", "2", "27").unwrap()));
     assert_eq!(un.entries.len(), 5);
-    assert_eq!(persons(&un)[0], ("CDi.001", vec!["ERIC BADEGE"], vec![1971]));
+    assert_eq!(persons(&un)[0], ("TSi.001", vec!["ERIC TESTUBE"], vec![1971]));
     assert_eq!(persons(&un)[2].2, [1973, 1974]);
     let ofac = read("ofac-sdn", OFAC).unwrap();
     assert_eq!(ofac.published, Some(day("2026", "10", "28").unwrap()));
@@ -111,18 +107,18 @@ fn a_file_that_is_cut_or_something_else_is_refused() {
     }
 }
 
-/// Many of the list's labels are wrong: of 26 addresses under USDT, 11 are Tron's and 7 Bitcoin's.
+/// OFAC's labels don't identify the network: USDT also has addresses of Tron and Bitcoin.
 #[test]
 fn listed_addresses_of_our_networks_are_found_under_any_label() {
     let unserved = ["BTG", "DASH", "XMR", "XRP", "XVG", "ZEC"];
     let mut recognized = 0;
-    for line in OFAC_ADDRESSES.lines().skip(1) {
+    for line in ADDRESSES.lines().skip(1) {
         let (label, address) = line.split_once('\t').unwrap();
         let is_found = !equivalent_addresses(address).is_empty();
         assert_eq!(is_found, !unserved.contains(&label), "{label} {address}");
         recognized += usize::from(is_found);
     }
-    assert_eq!(recognized, 642);
+    assert_eq!(recognized, 24);
 }
 
 /// Each case is a small deviation that a publisher could plausibly introduce.
@@ -143,7 +139,7 @@ fn one_unexpected_word_never_costs_a_whole_list() {
         ("ofac-sdn", OFAC.replace("circa 1960", "unknown"), Some("2"), true),
         ("ofac-sdn", OFAC.replace("P&amp;REZ", "P&eacute;REZ"), Some("2"), true),
         ("ofac-sdn", OFAC.replace("P&amp;REZ", "P&REZ"), None, true),
-        ("un", UN.replacen("<YEAR>1971", "<YEAR>in spring", 1), Some("CDi.001"), true),
+        ("un", UN.replacen("<YEAR>1971", "<YEAR>in spring", 1), Some("TSi.001"), true),
         ("un", UN.replace("dateGenerated=\"2026-02", "dateGenerated=\"2026-"), None, false),
     ] {
         let file = read(list, &text).unwrap_or_else(|error| panic!("{list}: {error}\n{text}"));
@@ -167,27 +163,72 @@ fn one_unexpected_word_never_costs_a_whole_list() {
     );
 }
 
-/// All names of each person on OFAC's list.
-fn ofac_names() -> File {
-    let mut entries: BTreeMap<&str, Entry> = BTreeMap::new();
-    for line in OFAC_NAMES.lines().skip(1) {
-        let [id, _, name, born] = line.split('\t').collect::<Vec<_>>().try_into().unwrap();
-        let entry = entries.entry(id).or_default();
-        entry.id = id.to_owned();
-        entry.names.push(name.to_owned());
-        entry.born.extend(born.split(' ').filter_map(|year| year.parse::<u16>().ok()));
+/// Given names in the forms that lists use, each with an alias.
+const GIVEN_NAMES: [(&str, &str); 17] = [
+    ("Muhammad", "Mohammad"),
+    ("Abd al-Karim", "Abdul Karim"),
+    ("'Abd Allah", "Abdallah"),
+    ("Isma'il", "Ismael"),
+    ("Dr. Samir", "Sameer"),
+    ("Shaykh Nasir bin Salim bin Hamad", "Nasir"),
+    ("Abu Yusuf", "Abu Yousuf"),
+    ("Maria del Pilar", "Pilar"),
+    ("Daniel A.", "Daniel"),
+    ("Ana Julia", "Anna"),
+    ("Tomas (Tomi)", "Thomas"),
+    ("Jean-Michel", "Jean Michael"),
+    ("Sergey Petrovich", "Sergei"),
+    ("Sofiya", "Sofia"),
+    ("Ch'o'l-su", "Chol Su"),
+    ("Xiaolan", "Xiao Lan"),
+    ("U Tin", "Tin"),
+];
+/// The same for surnames, in which `*` stands for an invented stem.
+const SURNAMES: [(&str, &str); 7] = [
+    ("*", "*H"),
+    ("AL-*I", "AL *Y"),
+    ("*OV", "*OFF"),
+    ("*EZ PRUEBA", "*ES"),
+    ("DE LA *A", "DELA*A"),
+    ("O'*", "O*"),
+    ("*SON JR.", "*SSON"),
+];
+
+/// Returns 10,944 names of 5,472 fictional individuals, with every pair of the forms above.
+fn long_list() -> File {
+    let mut stems = vec![String::new()];
+    for parts in [
+        "B CH D F G H J K KH L M N P R S SH T V Z",
+        "A E I O U AI",
+        "B D G L M N R Z",
+        "AN ER IK OL UT ASH",
+    ] {
+        let longer =
+            stems.iter().flat_map(|stem| parts.split(' ').map(move |part| format!("{stem}{part}")));
+        stems = longer.collect();
     }
-    File::new(None, entries.into_values().collect())
+    let forms = SURNAMES.iter().cycle().zip(GIVEN_NAMES.iter().cycle());
+    let persons = stems.iter().zip(forms).zip((1940..2001_u16).cycle());
+    let entries = persons.map(|((stem, (surname, given)), year)| Entry {
+        id: stem.clone(),
+        names: [(surname.0, given.0), (surname.1, given.1)]
+            .map(|(surname, given)| format!("{}, {given}", surname.replace('*', stem)))
+            .to_vec(),
+        // An entry has up to two years of birth.
+        born: (year..year + year % 3).collect(),
+        ..Entry::default()
+    });
+    File::new(None, entries.collect())
 }
 
 #[test]
 fn a_name_is_found_in_other_spellings_and_scripts() {
     let names = SanctionedNames::from_file(&read("un", UN).unwrap());
     for (name, born, is_found) in [
-        ("Éric Badege", Some(1971), true),
-        ("Badege, Erik", Some(1973), true),
-        ("Эрик Бадеге", None, true),
-        ("Eric Badege", Some(1980), false),
+        ("Éric Testube", Some(1971), true),
+        ("Testube, Erik", Some(1973), true),
+        ("Эрик Тестубе", None, true),
+        ("Eric Testube", Some(1980), false),
         ("Eric Clapton", Some(1971), false),
         ("", None, false),
     ] {
@@ -219,7 +260,7 @@ fn a_name_is_found_with_other_word_boundaries() {
 
 #[test]
 fn listed_names_are_found_with_any_space_removed() {
-    for entry in ofac_names().entries.iter().step_by(10) {
+    for entry in long_list().entries.iter().step_by(10) {
         let listed = &entry.names[0];
         let names = SanctionedNames::from_file(&File::new(None, vec![entry.clone()]));
         for (space, _) in listed.match_indices(' ') {
@@ -326,7 +367,7 @@ fn persons_are_compared_with_persons_and_whole_names() {
 fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     let firsts = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
     let lasts = "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker";
-    let list = ofac_names();
+    let list = long_list();
     let names = SanctionedNames::from_file(&list);
     let mut born = (1950..2000).cycle();
     let mut doubtful = 0;

@@ -27,8 +27,11 @@ const FIRSTS: &str = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Da
 /// One more, so that there are many pairs.
 const LASTS: &str =
     "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker Kowalski";
-/// Names on OFAC's list.
-const LISTED: &str = include_str!("../../../common/sanctions/src/tests/ofac-names.tsv");
+/// Each pair of these is a fictional listed name.
+const LISTED_FIRSTS: &str =
+    "Abd al-Karim,Jose Luis,Viktor,Muhammad Yusuf,Chol Su,Ana,Dr. Samir,Goran,Omar,Luz Elena";
+const LISTED_LASTS: &str =
+    "AL-TIJRIBI,VARGOLA PRUEBAS,OBRAZTSOV,MITHALI,SIHEOM,DE MUESTRA,NAMUNA,UZORIC,MFANO,EJEMPLO";
 /// How many names are new.
 const NEW: usize = 100;
 const WEEK_S: u64 = 7 * 86_400;
@@ -54,9 +57,11 @@ fn fill(store: &Store, count: u128, now: Timestamp) {
 }
 
 fn compare(store: &Store) {
-    let listed = LISTED.lines().skip(1).take(NEW).filter_map(|line| line.split('\t').nth(2));
-    let entry = |name: &str| Entry { names: vec![name.to_owned()], ..Entry::default() };
-    let entries = listed.map(entry).collect();
+    let listed = LISTED_LASTS
+        .split(',')
+        .flat_map(|last| LISTED_FIRSTS.split(',').map(move |first| format!("{last}, {first}")));
+    let entry = |name: String| Entry { names: vec![name], ..Entry::default() };
+    let entries = listed.take(NEW).map(entry).collect();
     let names =
         SanctionedNames::from_file(&File { sha256: Digest::ZERO, published: None, entries });
     let list = Label::try_from("ofac-sdn".to_owned()).unwrap();

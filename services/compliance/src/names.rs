@@ -546,15 +546,15 @@ mod tests {
         };
         let text = include_str!("../../../common/sanctions/src/tests/un.xml");
         let newest = put(text);
-        let earlier = put(&text.replace("BADEGE", "STRANGER"));
+        let earlier = put(&text.replace("TESTUBE", "STRANGER"));
         let list = Label::try_from("un".to_owned()).unwrap();
         let is_like = |before: &str, name: &str| {
             let names = new_names(directory.path(), &list, before, newest, NAMES_AT).unwrap();
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             !matches(&list, &names, &person, NAMES_AT).is_empty()
         };
-        let new = "Badege, Éric";
-        let old = "Frank Kakolele Bwambale";
+        let new = "Testube, Éric";
+        let old = "Otto Probando Musterson";
         for before in [
             "",
             &format!("{earlier} {NAMES_AT}"),

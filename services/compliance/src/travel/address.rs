@@ -154,25 +154,26 @@ pub(crate) fn is_mailbox(subject: SubjectId) -> bool {
 mod tests {
     use super::*;
 
-    /// From TRISA's tests (`pkg/openvasp/traddr`).
+    /// The first is the example in TRP's specification. The others were computed with Python.
     #[test]
-    fn travel_addresses_are_those_of_others() {
+    fn a_travel_address_is_its_url_in_base58check() {
         for (url, expected) in [
             ("beneficiary.com /x/12345", "ta2W2HPKfHxgSgrzY178knqXHg1H3jfeQrwQ9JrKBs9wv"),
+            ("vasp.example /inquiry/7", "taQin4g6LjCYbVgWQX7o8NNDmwou6hmMgEdbz2Vd264"),
             (
-                "trisa.beneficiary.com:4443 /x/12345",
-                "ta2wijJqYhcj5zriQyV5SVWybf71AyHEXgRCa7WWJ8XQk9g1NodLEHbKoHdg",
+                "travel.vasp.example:8443 /inquiry/7",
+                "ta2wiiupKwjD8fFUTAf1teGVneJbN58CrtsamGAdDsMN4UZZ4wdMq3Hp9dmb",
             ),
-            ("envoy.local:8100 /x/12345", "ta7pwsXgswc9soxfnDgsBbWpDVsEwXy4G4hhPEN8WkrmaB"),
+            ("vasp.test:9000 /in/42", "ta2DcvhPHPkojmZPCdNfkxaExTbgwXDBqp3ZV62p5"),
         ] {
             let (host, path) = url.split_once(' ').unwrap();
             let address = TravelAddress { host: host.to_owned(), path: path.to_owned() };
             assert_eq!(address.to_string(), expected);
             assert_eq!(expected.parse(), Ok(address));
         }
-        let without_a_path: TravelAddress = "ta226rAKyTmMxzsmkda5U2Vhw1".parse().unwrap();
+        let without_a_path: TravelAddress = "ta2ef3qnsGJTzJ8JGwR1mHuvtinB2Z".parse().unwrap();
         assert_eq!(without_a_path.path, "/");
-        for wrong in ["", "ta", "ta2W2HPKfHxgSgrzY178knqXHg1H3jfeQrwQ9JrKBs9ww", "rltc1q"] {
+        for wrong in ["", "ta", "taQin4g6LjCYbVgWQX7o8NNDmwou6hmMgEdbz2Vd263", "rltc1q"] {
             assert!(wrong.parse::<TravelAddress>().is_err(), "{wrong}");
         }
     }

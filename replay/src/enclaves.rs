@@ -175,23 +175,21 @@ pub fn enclaves(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use strongroom_testkit::data::{sgx_collateral, sgx_quote};
 
-    const QUOTE: &[u8] = include_bytes!("../tests/dcap-qvl/sgx_quote");
-    const COLLATERAL: &str =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
     /// 1 July 2025, when the collateral was valid.
     const VALID_AT_S: u64 = 1_751_328_000;
     /// The byte range of the report data within a quote.
     const REPORT_DATA: std::ops::Range<usize> = 368..432;
 
     fn verify_at(quote: &[u8], now_s: u64) -> Result<ProvenEnclave, QuoteError> {
-        let collateral = Collateral::read(&[COLLATERAL], now_s).unwrap();
+        let collateral = Collateral::read(&[sgx_collateral()], now_s).unwrap();
         collateral.verify(quote, quote.get(REPORT_DATA).unwrap())
     }
 
     #[test]
     fn a_real_proof_names_its_enclave() {
-        let enclave = verify_at(QUOTE, VALID_AT_S).unwrap();
+        let enclave = verify_at(&sgx_quote(), VALID_AT_S).unwrap();
         assert!(enclave.mrenclave.to_string().starts_with("33d8736db756ed49"));
         assert!(enclave.mrsigner.to_string().starts_with("815f42f11cf64430"));
         assert_eq!(enclave.tcb_status, "ConfigurationAndSWHardeningNeeded");
@@ -202,7 +200,7 @@ mod tests {
     fn a_changed_proof_is_invalid() {
         // The bytes of the debug flag, of MRENCLAVE, and of the report data.
         for index in [96, 112, REPORT_DATA.start] {
-            let mut quote = QUOTE.to_vec();
+            let mut quote = sgx_quote();
             *quote.get_mut(index).unwrap() ^= 2;
             assert!(verify_at(&quote, VALID_AT_S).is_err(), "{index}");
         }
@@ -210,13 +208,13 @@ mod tests {
 
     #[test]
     fn expired_collateral_proves_nothing() {
-        assert!(verify_at(QUOTE, VALID_AT_S + 60 * 86_400).is_err());
+        assert!(verify_at(&sgx_quote(), VALID_AT_S + 60 * 86_400).is_err());
     }
 
     #[test]
     fn a_real_proof_of_another_message_is_invalid() {
-        let collateral = Collateral::read(&[COLLATERAL], VALID_AT_S).unwrap();
-        let outcome = collateral.outcome(Some(&Bytes(QUOTE.to_vec())), "a signer's message");
+        let collateral = Collateral::read(&[sgx_collateral()], VALID_AT_S).unwrap();
+        let outcome = collateral.outcome(Some(&Bytes(sgx_quote())), "a signer's message");
         assert_eq!(outcome, EnclaveOutcome::Invalid(QuoteError::WrongMessage));
     }
 }

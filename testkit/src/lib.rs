@@ -7,6 +7,7 @@
     reason = "test code, where a panic fails the test"
 )]
 
+pub mod data;
 pub mod golden;
 pub mod random;
 pub mod repetitions;

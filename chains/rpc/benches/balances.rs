@@ -14,6 +14,7 @@ mod uniform_node;
 use std::{sync::atomic::Ordering, time::Duration};
 use strongroom_domain::Network;
 use strongroom_rpc::{Credentials, Endpoint, NftCandidates, ScanScope, connect};
+use strongroom_testkit::data::multicall3_code;
 use tokio::time::Instant;
 
 const LATENCY: Duration = Duration::from_millis(100);
@@ -21,7 +22,7 @@ const LATENCY: Duration = Duration::from_millis(100);
 #[tokio::main]
 async fn main() {
     for (method, code, count) in [
-        ("with Multicall3 (target: 60 s)", uniform_node::MULTICALL3_CODE, 100_000),
+        ("with Multicall3 (target: 60 s)", multicall3_code(), 100_000),
         ("without Multicall3", "", 1_000),
     ] {
         let (url, requests) = uniform_node::start(code, LATENCY).await;

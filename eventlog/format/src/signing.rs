@@ -190,17 +190,28 @@ mod tests {
 
     #[test]
     fn ml_dsa_44_signatures_match_the_published_vectors() {
-        let cases = include_str!("../tests/golden/ml-dsa-44-sign.jsonl");
-        for case in cases.lines() {
-            let case: serde_json::Value = serde_json::from_str(case).unwrap();
-            let seed = unhex(&case["seed"]).try_into().unwrap();
-            let name = KeyName::new("test").unwrap();
-            let key = SigningKey::new(name, KeyAlgorithm::MlDsa44Cosignature, &seed).unwrap();
-            assert_eq!(key.verifier.bytes(), unhex(&case["key"]), "{}", case["case"]);
-            let signature = key.secret.sign(&unhex(&case["message"])).unwrap();
-            assert_eq!(signature, unhex(&case["signature"]), "{}", case["case"]);
+        let set = strongroom_testkit::data::wycheproof("mldsa_44_sign_seed");
+        let set: serde_json::Value = serde_json::from_str(&set).unwrap();
+        let mut count = 0;
+        for group in set["testGroups"].as_array().unwrap() {
+            // We sign whole messages, deterministically and without a context.
+            let cases = group["tests"].as_array().unwrap().iter().filter(|case| {
+                case["result"] == "valid"
+                    && case["msg"].is_string()
+                    && case["rnd"].is_null()
+                    && case["ctx"].as_str().is_none_or(str::is_empty)
+            });
+            for case in cases {
+                let seed = unhex(&group["privateSeed"]).try_into().unwrap();
+                let name = KeyName::new("test").unwrap();
+                let key = SigningKey::new(name, KeyAlgorithm::MlDsa44Cosignature, &seed).unwrap();
+                assert_eq!(key.verifier.bytes(), unhex(&group["publicKey"]), "{}", case["tcId"]);
+                let signature = key.secret.sign(&unhex(&case["msg"])).unwrap();
+                assert_eq!(signature, unhex(&case["sig"]), "{}", case["tcId"]);
+                count += 1;
+            }
         }
-        assert_eq!(cases.lines().count(), 9);
+        assert_eq!(count, 70);
     }
 
     /// RFC 8032 section 7.1, test 2.

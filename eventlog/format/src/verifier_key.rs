@@ -331,23 +331,27 @@ mod tests {
 
     #[test]
     fn ml_dsa_44_accepts_the_published_signatures() {
-        let cases = include_str!("../tests/golden/ml-dsa-44-verify.jsonl");
-        for case in cases.lines() {
-            let case: serde_json::Value = serde_json::from_str(case).unwrap();
-            let key = VerifierKey::new(
-                name("test"),
-                KeyAlgorithm::MlDsa44Cosignature,
-                &unhex(&case["key"]),
-            );
-            let accepted = key.is_ok_and(|key| match &key.public {
-                PublicKey::MlDsa44(key) => {
-                    verify_ml_dsa_44(key, &unhex(&case["message"]), &unhex(&case["signature"]))
-                }
-                PublicKey::Ed25519(_) => unreachable!("made as ML-DSA-44"),
-            });
-            assert_eq!(accepted, case["valid"], "{} {}", case["case"], case["comment"]);
+        let set = strongroom_testkit::data::wycheproof("mldsa_44_verify");
+        let set: serde_json::Value = serde_json::from_str(&set).unwrap();
+        let mut count = 0;
+        for group in set["testGroups"].as_array().unwrap() {
+            let key = unhex(&group["publicKey"]);
+            let key = VerifierKey::new(name("test"), KeyAlgorithm::MlDsa44Cosignature, &key);
+            let cases = group["tests"].as_array().unwrap().iter();
+            // Cosignatures have no context.
+            for case in cases.filter(|case| case["ctx"].as_str().is_none_or(str::is_empty)) {
+                let accepted = key.as_ref().is_ok_and(|key| match &key.public {
+                    PublicKey::MlDsa44(key) => {
+                        verify_ml_dsa_44(key, &unhex(&case["msg"]), &unhex(&case["sig"]))
+                    }
+                    PublicKey::Ed25519(_) => unreachable!("made as ML-DSA-44"),
+                });
+                let is_valid = case["result"] == "valid";
+                assert_eq!(accepted, is_valid, "{} {}", case["tcId"], case["comment"]);
+                count += 1;
+            }
         }
-        assert!(cases.lines().count() > 10);
+        assert_eq!(count, 173);
     }
 
     /// C2SP signed-note, "Example".

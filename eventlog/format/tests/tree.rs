@@ -1,6 +1,6 @@
 //! Checks the log's Merkle tree (roots, inclusion proofs, consistency proofs and tile paths)
-//! against published test vectors, listed in `SOURCES.md`, and differentially against the
-//! `tlog_tiles` crate.
+//! against the definitions of RFC 6962 and the proofs of a public log, and differentially against
+//! the `tlog_tiles` crate.
 //!
 //! A *tile* is a run of up to 256 stored hashes at one level of the tree. Proofs are built from
 //! tiles.
@@ -11,75 +11,56 @@
     reason = "helpers of tests fail as tests do"
 )]
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::Value;
 use strongroom_eventlog::tree::{
     consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root, root_tiles,
     verify_consistency, verify_inclusion,
 };
 use strongroom_eventlog::{Digest, Frontier, Tile, Tiles, TreeHead, leaf_hash};
+use strongroom_testkit::data::argon_response;
 use strongroom_testkit::repetitions;
 use tlog_tiles::tlog;
 
-/// The entries of Certificate Transparency's reference tree.
-const ENTRIES: [&str; 8] = [
-    "",
-    "00",
-    "10",
-    "2021",
-    "3031",
-    "40414243",
-    "5051525354555657",
-    "606162636465666768696a6b6c6d6e6f",
-];
-
-/// The roots at sizes 1 to 8.
-const ROOTS: [&str; 8] = [
-    "6e340b9cffb37a989ca544e6bb780a2c78901d3fb33738768511a30617afa01d",
-    "fac54203e7cc696cf0dfcb42c92a1d9dbaf70ad9e621f4bd8d98662f00e3c125",
-    "aeb6bcfe274b70a14fb067a5e5578264db0fa9b51af5e0ba159158f329e06e77",
-    "d37ee418976dd95753c1c73862b9398fa2a2cf9b4ff0fdfe8b30cd95209614b7",
-    "4e3bbb1f7b478dcfe71fb631631519a3bca12c9aefca1612bfce4c13a86264d4",
-    "76e67dadbcdf1e10e1b74ddc608abd2f98dfb16fbce75277b5232a127f2087ef",
-    "ddb89be403809e325750d3d263cd78929c2942b7942a34b77e122c9594a74c8c",
-    "5dc9da79a70659a9ad559cb701ded9a2ab9d823aad2f4960cfe370eff4604328",
-];
-
-// Nodes of the reference tree: `L4` is leaf 4, and `N4567` is the node above leaves 4 to 7.
-const L0: &str = ROOTS[0];
-const L1: &str = "96a296d224f285c67bee93c30f8a309157f0daa35dc5b87e410b78630a09cfc7";
-const L4: &str = "bc1a0643b12e4d2d7c77918f44e0f4f79a838b6cf9ec5b5c283e1f4d88599e6b";
-const N23: &str = "5f083f0a1a33ca076a95279832580db3e0ef4584bdff1f54c8a360f50de3031e";
-const N45: &str = "0ebc5d3437fbe2db158b9f126a1d118e308181031d0a949f8dededebc558ef6a";
-const N67: &str = "ca854ea128ed050b41b35ffc1b87b8eb2bde461e9e3b5596ece6b9d5975a0ae0";
-const N4567: &str = "6b47aaf29ee3c2af9af889bc1fb9254dabd31177f16232dd6aab035ca39bf6e4";
-
-/// Test vectors: leaf index, tree size and inclusion proof.
-const INCLUSION: [(u64, u64, &[&str]); 7] = [
-    (0, 1, &[]),
-    (0, 2, &[L1]),
-    (1, 2, &[L0]),
-    (2, 3, &[ROOTS[1]]),
-    (1, 5, &[L0, N23, L4]),
-    (0, 8, &[L1, N23, N4567]),
-    (5, 8, &[L4, N67, ROOTS[3]]),
-];
-
-/// Test vectors: old size, new size and consistency proof.
-const CONSISTENCY: [(u64, u64, &[&str]); 4] =
-    [(1, 1, &[]), (1, 8, &[L1, N23, N4567]), (2, 5, &[N23, L4]), (6, 8, &[N45, N67, ROOTS[3]])];
-
-fn hash(text: &str) -> Digest {
-    text.parse().unwrap()
+/// Splits at the largest power of two that is smaller than the number of entries.
+fn split(entries: &[Vec<u8>]) -> (&[Vec<u8>], &[Vec<u8>]) {
+    entries.split_at(entries.len().next_power_of_two() / 2)
 }
 
-fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect()
+/// `MTH` of RFC 6962, section 2.1.
+fn rfc_root(entries: &[Vec<u8>]) -> Digest {
+    if let [entry] = entries {
+        return Digest::sha256(&[&[0], entry.as_slice()].concat());
+    }
+    let (left, right) = split(entries);
+    rfc_node(rfc_root(left), rfc_root(right))
 }
 
-fn reference_leaves() -> Vec<Digest> {
-    ENTRIES.iter().map(|entry| leaf_hash(&unhex(entry))).collect()
+fn rfc_node(left: Digest, right: Digest) -> Digest {
+    Digest::sha256(&[[1].as_slice(), &left.0, &right.0].concat())
+}
+
+/// `PATH` of RFC 6962, section 2.1.1.
+fn rfc_path(index: usize, entries: &[Vec<u8>]) -> Vec<Digest> {
+    match split(entries) {
+        ([], _) => Vec::new(),
+        (left, right) if index < left.len() => {
+            [rfc_path(index, left), vec![rfc_root(right)]].concat()
+        }
+        (left, right) => [rfc_path(index - left.len(), right), vec![rfc_root(left)]].concat(),
+    }
+}
+
+/// `SUBPROOF` of RFC 6962, section 2.1.2.
+fn rfc_subproof(old: usize, entries: &[Vec<u8>], is_known: bool) -> Vec<Digest> {
+    let (left, right) = split(entries);
+    if old == entries.len() {
+        if is_known { Vec::new() } else { vec![rfc_root(entries)] }
+    } else if old <= left.len() {
+        [rfc_subproof(old, left, is_known), vec![rfc_root(right)]].concat()
+    } else {
+        [rfc_subproof(old - left.len(), right, false), vec![rfc_root(left)]].concat()
+    }
 }
 
 /// The hashes that a store persists, indexed by tile level: leaves first, then subtree roots.
@@ -117,43 +98,50 @@ impl Rows {
 }
 
 #[test]
-fn the_reference_tree_has_the_published_roots_and_proofs() {
-    let leaves = reference_leaves();
+fn small_trees_have_the_roots_and_proofs_of_rfc_6962() {
+    let entries: Vec<_> = (0..8).map(|length| vec![0; length * length]).collect();
+    let leaves: Vec<_> = entries.iter().map(|entry| leaf_hash(entry)).collect();
     let rows = Rows::new(&leaves);
-    let head = |size: u64| TreeHead { size, root: hash(ROOTS[usize::try_from(size).unwrap() - 1]) };
+    let head =
+        |size: usize| TreeHead { size: size.try_into().unwrap(), root: rfc_root(&entries[..size]) };
     for size in 1..=8 {
-        assert_eq!(rows.root(size), head(size).root);
-    }
-    for (index, size, path) in INCLUSION {
-        let path: Vec<_> = path.iter().map(|text| hash(text)).collect();
-        assert_eq!(rows.inclusion(index, size), path, "leaf {index} of {size}");
-        let leaf = leaves[usize::try_from(index).unwrap()];
-        verify_inclusion(leaf, index, head(size), &path).unwrap();
-    }
-    for (old, new, proof) in CONSISTENCY {
-        let proof: Vec<_> = proof.iter().map(|text| hash(text)).collect();
-        assert_eq!(rows.consistency(old, new), proof, "{old} to {new}");
-        verify_consistency(head(old), head(new), &proof).unwrap();
+        let new = head(size);
+        assert_eq!(rows.root(new.size), new.root);
+        for (index, leaf) in leaves[..size].iter().enumerate() {
+            let old = head(index + 1);
+            let path = rfc_path(index, &entries[..size]);
+            assert_eq!(rows.inclusion(old.size - 1, new.size), path, "leaf {index} of {size}");
+            verify_inclusion(*leaf, old.size - 1, new, &path).unwrap();
+            let proof = rfc_subproof(index + 1, &entries[..size], true);
+            assert_eq!(rows.consistency(old.size, new.size), proof, "{} to {size}", old.size);
+            verify_consistency(old, new, &proof).unwrap();
+        }
     }
 }
 
 /// Uses proofs from Google's Certificate Transparency log Argon 2020, at 961,984,011 entries.
 #[test]
 fn the_proofs_of_a_public_log_verify() {
-    let read = |text: &str| -> Vec<Digest> { text.lines().map(hash).collect() };
-    let head = TreeHead {
-        size: 961_984_011,
-        root: hash(include_str!("golden/argon2020-root.txt").trim_end()),
-    };
-    let leaf = hash(include_str!("golden/argon2020-leaf-10000.txt").trim_end());
-    let path = read(include_str!("golden/argon2020-inclusion-10000.txt"));
+    let get = |request: &str| -> Value { serde_json::from_str(&argon_response(request)).unwrap() };
+    let bytes = |text: &Value| STANDARD.decode(text.as_str().unwrap()).unwrap();
+    let hash = |text: &Value| Digest(bytes(text).try_into().unwrap());
+    let read = |list: &Value| -> Vec<_> { list.as_array().unwrap().iter().map(hash).collect() };
+    let head = TreeHead { size: 961_984_011, root: hash(&get("get-sth")["sha256_root_hash"]) };
+    let entries = get("get-entries-start-10000-end-10000");
+    let leaf = leaf_hash(&bytes(&entries["entries"][0]["leaf_input"]));
+    let request = "get-proof-by-hash-tree-size-961984011-hash-\
+        nCs3mfIydh9x4CKyQ-2Bu2xtmpxmFggA5MLymHwNQSlLg-3D";
+    let path = read(&get(request)["audit_path"]);
     verify_inclusion(leaf, 10_000, head, &path).unwrap();
     verify_inclusion(leaf, 10_001, head, &path).unwrap_err();
-    let old = TreeHead {
-        size: 3_654_490,
-        root: hash(include_str!("golden/argon2020-root-3654490.txt").trim_end()),
-    };
-    let proof = read(include_str!("golden/argon2020-consistency-3654490.txt"));
+    let proof = read(&get("get-sth-consistency-first-3654490-second-961984011")["consistency"]);
+    // No response has the old root. It follows from the proof's left siblings, which the bits of the
+    // old tree's last index select (RFC 9162, section 2.1.4.2).
+    let size: u64 = 3_654_490;
+    let last = (size - 1) >> size.trailing_zeros();
+    let left = proof[1..].iter().enumerate().filter(|(level, _)| (last >> level) & 1 == 1);
+    let old =
+        TreeHead { size, root: left.fold(proof[0], |right, (_, left)| rfc_node(*left, right)) };
     verify_consistency(old, head, &proof).unwrap();
     verify_consistency(TreeHead { size: 3_654_491, ..old }, head, &proof).unwrap_err();
 }

@@ -9,7 +9,7 @@ use strongroom_domain::{Bytes, Digest, signer::SignerBuild};
 async fn write_log() -> LogDir {
     let mut ledger = scenario::genesis_only();
     let running = SignerBuild::new(Digest::sha256(b"a program"));
-    let real_proof = Bytes(include_bytes!("../dcap-qvl/sgx_quote").to_vec());
+    let real_proof = Bytes(strongroom_testkit::data::sgx_quote());
     ledger.report_build(1, running.clone(), Some(Bytes(vec![7; 99])));
     ledger.report_build(2, running.clone(), None);
     ledger.report_build(3, running, Some(real_proof));
@@ -34,7 +34,8 @@ fn an_invalid_proof_doesnt_stop_the_others() {
 
     let dir = tokio::runtime::Runtime::new().unwrap().block_on(write_log());
     let log = dir.log.to_str().unwrap();
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
+    let file = strongroom_testkit::data::sgx_collateral();
+    let file = file.to_str().unwrap();
     // The collateral was valid on 1 July 2025.
     let collateral = Collateral::read(&[file], 1_751_328_000).unwrap();
     let source = LogSource::open(log, None).unwrap();

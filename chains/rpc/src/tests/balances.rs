@@ -3,7 +3,7 @@
 
 use super::{
     admitted, serve, tron_balances,
-    uniform_node::{self, BALANCE, MULTICALL3_CODE, addresses, two_tokens},
+    uniform_node::{self, BALANCE, addresses, two_tokens},
 };
 use crate::{
     Credentials, Endpoint, NftCandidates, NodeError, ScanScope, connect, progress::ScanProgress,
@@ -11,6 +11,7 @@ use crate::{
 use serde_json::json;
 use std::{cell::Cell, sync::atomic::Ordering, time::Duration};
 use strongroom_domain::Network;
+use strongroom_testkit::data::multicall3_code;
 
 /// Reads three assets at `count` addresses, and returns the number of requests.
 async fn requests_for(count: usize, code: &'static str) -> usize {
@@ -29,7 +30,7 @@ const OVERHEAD: usize = 4;
 /// Of 100,000 addresses, an hourly run reads the 1,000 active ones and 1/24 of the rest.
 #[tokio::test]
 async fn an_hourly_run_over_100_000_addresses_takes_under_40_requests() {
-    assert_eq!(requests_for(1_000 + 99_000 / 24, MULTICALL3_CODE).await, OVERHEAD + 33);
+    assert_eq!(requests_for(1_000 + 99_000 / 24, multicall3_code()).await, OVERHEAD + 33);
 }
 
 #[tokio::test]

@@ -13,7 +13,6 @@ use std::{
 use strongroom_domain::{Address, Amount, Token, Tokens};
 
 pub(crate) const BALANCE: u128 = 7;
-pub(crate) const MULTICALL3_CODE: &str = include_str!("../../../tests/vectors/multicall3.hex");
 
 /// Starts the node with `code` at Multicall3's address. Returns its URL and its request counter.
 pub(crate) async fn start(code: &'static str, latency: Duration) -> (String, Arc<AtomicUsize>) {
@@ -27,7 +26,7 @@ pub(crate) async fn start(code: &'static str, latency: Duration) -> (String, Arc
         Some(match (call["method"].as_str()?, data.strip_prefix("0xbce38bd7")) {
             ("eth_chainId", _) => json!("0x1"),
             ("eth_getBlockByNumber", _) => json!({ "number": "0x5", "hash": "ab".repeat(32) }),
-            ("eth_getCode", _) => json!(format!("0x{}", code.trim())),
+            ("eth_getCode", _) => json!(format!("0x{code}")),
             ("eth_getBalance", _) => json!(format!("{BALANCE:#x}")),
             ("eth_call", None) => json!(format!("0x{BALANCE:064x}")),
             ("eth_call", Some(words)) => {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{Address, Amount, Asset, Network, Token, Tokens};
 use strongroom_rpc::{ChainNode as _, NftCandidates, ScanScope};
 use strongroom_sandbox::regtest::{Anvil, COIN};
+use strongroom_testkit::data::multicall3_code;
 
 const MULTICALL3: &str = "0xca11bde05977b3631167028862be2a173976ca11";
-const MULTICALL3_CODE: &str = include_str!("../../../../chains/tests/vectors/multicall3.hex");
 
 /// Returns 1 if a contract calls it, and otherwise 0: `CALLER != ORIGIN`.
 const REVEALS_CALLER: &str = "0x3332141560005260206000f3";
@@ -48,7 +48,7 @@ async fn a_broken_token_affects_no_other_balance() {
     let client = node.client();
     // With a trailing byte the contract still works, but its hash differs.
     for (suffix, batched) in [("00", 0), ("", 12)] {
-        let code = format!("0x{}{suffix}", MULTICALL3_CODE.trim());
+        let code = format!("0x{}{suffix}", multicall3_code());
         node.must("anvil_setCode", json!([MULTICALL3, code]));
         node.mine(1);
         let height = client.tip().await.unwrap().height;

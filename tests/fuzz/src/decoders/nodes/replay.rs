@@ -2,7 +2,8 @@
 //! then keeps repeating the last one.
 //!
 //! A response is an HTTP body, optionally after a status and a space: `404 {}`. A JSON-RPC response
-//! omits its `id`, which is copied from the request.
+//! omits its `id`, which is copied from the request. The response `multicall3` stands for the
+//! code of that contract, which the client recognizes by its hash.
 
 use std::{
     sync::{
@@ -13,6 +14,7 @@ use std::{
 };
 
 use serde_json::Value;
+use strongroom_testkit::data::multicall3_code;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -85,6 +87,10 @@ async fn read_request(stream: &mut TcpStream) -> Option<Value> {
 }
 
 fn http_response(line: &[u8], request: &Value) -> Vec<u8> {
+    if line == b"multicall3" {
+        let code = format!(r#"{{"result":"0x{}"}}"#, multicall3_code());
+        return http_response(code.as_bytes(), request);
+    }
     let (status, body) = match line {
         [b'2'..=b'5', b'0'..=b'9', b'0'..=b'9', b' ', body @ ..] => (&line[..3], body),
         body => (b"200".as_slice(), body),

@@ -35,9 +35,6 @@ help:
 	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
 	@echo "make packages                  Debian packages and images in target/packages, and what compose.yaml needs"
 
-# Huge pages make rustc about 13% faster.
-export MALLOC_CONF = thp:always,metadata_thp:always
-
 SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
 
 quick-start:

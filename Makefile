@@ -32,10 +32,16 @@ help:
 	@echo "make fuzz                      fuzz each decoder for ten CPU minutes in total; resumable (docs/internals/fuzzing.md)"
 	@echo "make bench                     measure a production deployment, and plot the results"
 	@echo "make bench-all                 all benchmarks of docs/reference/benchmarks.md (hours)"
-	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
-	@echo "make packages                  Debian packages and images in target/packages, and what compose.yaml needs"
+	@echo "make bench-peers               compare the log and signatures with other systems"
+	@echo "make packages                  Debian packages and images in target/packages"
 
 SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
+
+# These start with a Python script, or with Cargo.
+.PHONY: toolchain
+docs test test-docs test-e2e test-slow test-all attack fuzz packages: toolchain
+toolchain:
+	@scripts/install rust build
 
 quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,$(if $(BITCOIND),bitcoind,bitcoin))

@@ -1,7 +1,6 @@
 # The sandbox in a container: a server, four signers, a mirror, an observer and two local chains.
 #
-#   make packages
-#   docker compose up
+#   docker compose up    # the first run compiles Strongroom
 #
 # It is only for evaluation. It refuses wallets on mainnets, and loses all keys and data when it stops.
 # docs/start/install.md says how to sign in. For production, see docs/operate/deploy.md and docs/operate/kubernetes.md.
@@ -9,7 +8,7 @@ name: strongroom
 
 services:
   sandbox:
-    build: target/packages/sandbox
+    build: .
     # The sandbox's links and passkeys are for localhost:3008, so both sides need this port.
     ports: ["127.0.0.1:3008:3008"]
     # Podman 4 reports a network's name as its ID. On a network of its own, each `up` would replace the container.

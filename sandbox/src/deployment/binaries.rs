@@ -104,7 +104,15 @@ impl Binaries {
 /// Builds the binaries into `directory`, from the same libraries as `cargo test`.
 fn build(mut cargo: Command, directory: &Path) {
     // Cargo resolves features as it does for tests only if a test or an example is selected.
-    cargo.args(["build", "--quiet", "--locked", "--example", "append", "--bin", "strongroom*"]);
+    cargo.args([
+        "build",
+        "--quiet",
+        "--locked",
+        "--example",
+        "test_features",
+        "--bin",
+        "strongroom*",
+    ]);
     cargo.args(directory.ends_with("release").then_some("--release"));
     cargo.arg("--target-dir").arg(directory.parent().expect("the target directory"));
     cargo.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));

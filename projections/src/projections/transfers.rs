@@ -312,9 +312,8 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         return Ok(());
     };
     let set = |changes: Value| rows.update(&[&id], changes);
-    let set_state = |state: &str, changes: Value| {
-        set(joined(changes, json!({ "state": state, "changed_at": logged.time })))
-    };
+    let set_state =
+        |to: &str, more| set(joined(more, json!({ "state": to, "changed_at": logged.time })));
     match event {
         E::Requested(requested) => insert_payment(rows, logged, requested),
         E::Blocked(blocked) => insert_blocked(rows, logged, blocked),

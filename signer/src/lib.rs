@@ -18,7 +18,7 @@
 //! # let entry = lines.next().ok_or("the log is empty")?;
 //! # let payload = lines.next().ok_or("the log is empty")?;
 //! # let copy = tempfile::NamedTempFile::new()?;
-//! # let now: Timestamp = "2027-01-01T00:00:00.000000Z".parse()?;
+//! # let now: Timestamp = "2100-01-01T00:00:00.000000Z".parse()?;
 //! // The server sends each entry with its payload.
 //! let first = LogEntry { entry, payload };
 //! let pinned = TrustAnchor {

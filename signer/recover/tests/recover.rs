@@ -617,6 +617,7 @@ fn collect_despite_faults(fragment: &str, good: &[(u16, &str)]) -> Value {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_guide_collects_all_solana_funds_or_aborts() {
     let tokens = |state: &str| {
         let amount = json!({ "amount": "7", "decimals": 6 });
@@ -635,6 +636,7 @@ fn the_guide_collects_all_solana_funds_or_aborts() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_guide_collects_all_cardano_funds_or_aborts() {
     let good = [(200, r#"{"min_fee_a":44}"#), (200, "[1]"), (200, "[2]"), (200, "[]")];
     assert_eq!(collect_despite_faults("> utxos.json", &good)["utxos"], json!([1, 2]));

@@ -2,6 +2,8 @@
 //!
 //! The server supplies the message but isn't trusted, so one that names a different proposal, user
 //! or vote is rejected. A bulk approval covers several proposals with a single message.
+//!
+//! No other text from the server is shown before signing, because it could imitate a message.
 
 use std::fmt::Display;
 
@@ -14,6 +16,9 @@ use crate::{
     CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile, approval::tally,
     bulk_approval::left_out_lines, fields::Fields as _,
 };
+
+const UNFUNDED_WARNING: &str = "Warning: the server reports that the account is overdrawn, or that its deposits are \
+                                disputed. If approved, this withdrawal waits for the funds.\n\n";
 
 /// A vote that a user is about to sign.
 pub struct Ballot {
@@ -36,7 +41,8 @@ impl Ballot {
         let server = config.connect()?;
         if let [proposal] = *self.proposals {
             let message = CheckedApprovalMessage::read(&server, proposal, self.vote).await?;
-            self.confirm(&message.text, stdout)?;
+            let warning = if message.is_unfunded { UNFUNDED_WARNING } else { "" };
+            self.confirm(&format!("{warning}{}", message.text), stdout)?;
             let approval = message.send_signed(&server, &config.approval_key()?).await?;
             let (state, tally) = (approval.text("state"), tally(&approval));
             let text = format!("Your vote is recorded. The request is {state}, with {tally}.");
@@ -82,6 +88,8 @@ pub struct CheckedApprovalMessage {
     proposal: ProposalId,
     vote: Vote,
     text: String,
+    /// Whether the server warns that the account can't fund the withdrawal.
+    is_unfunded: bool,
 }
 
 impl CheckedApprovalMessage {
@@ -101,13 +109,14 @@ impl CheckedApprovalMessage {
             return Err(nothing_to_sign(&approval).unwrap_or_else(malformed));
         };
         let approver = field("approver_id").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
-        Self::new(text, proposal, approver, vote)
+        let is_unfunded = !response.at("warning").is_null();
+        Ok(Self { is_unfunded, ..Self::new(text, proposal, approver, vote)? })
     }
 
     /// Like [`Self::read`], for a `text` that the caller has fetched.
     pub fn new(text: &str, proposal: ProposalId, approver: UserId, vote: Vote) -> Result<Self> {
         check(text, proposal, approver, vote == Vote::Reject)?;
-        Ok(Self { proposal, vote, text: text.to_owned() })
+        Ok(Self { proposal, vote, text: text.to_owned(), is_unfunded: false })
     }
 
     /// Returns the one proposal that the message names.
@@ -228,7 +237,8 @@ mod tests {
         let line = |position: u64| format!("Opened at:    entry {position} with hash {hash}\n");
         let opened_at = |text: String| {
             let proposal = ID.parse().unwrap();
-            let approval_message = CheckedApprovalMessage { proposal, vote: Vote::Approve, text };
+            let approval_message =
+                CheckedApprovalMessage { proposal, vote: Vote::Approve, text, is_unfunded: false };
             approval_message.opened_at().ok().map(|head| head.to_string())
         };
         assert_eq!(opened_at(line(1) + &line(2)), Some(format!("2:{hash}")));

@@ -260,6 +260,8 @@ struct Approval<'a> {
     earlier: Option<Vec<Row>>,
     /// Why this user can't vote.
     hint: Option<String>,
+    /// Why the withdrawal's account can't fund it now.
+    warning: Option<&'a str>,
     /// The path of the proposal's page on the compliance server, if votes are cast there.
     review_path: Option<String>,
     /// The approval message. Empty if voting has closed.
@@ -434,6 +436,7 @@ pub(super) async fn proposal(
         facts: TransferFacts::read(approval_message),
         earlier,
         hint,
+        warning: to_approve.warning.as_ref().map(|reason| reason.message.as_str()),
         review_path,
         message: approval_message,
         named: named.collect(),

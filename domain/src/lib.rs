@@ -134,8 +134,8 @@ pub use decision::{
     check_still_approved, counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
 };
 pub use decision::{
-    SubsidyHeadroom, can_cancel_unfunded, can_subsidize, check_funded, default_participants,
-    has_one_address, majority, needs_cancellation,
+    SubsidyHeadroom, can_cancel_unfunded, can_subsidize, check_funded, check_proposal_funded,
+    default_participants, has_one_address, majority, needs_cancellation,
 };
 pub use event::{DecodeError, Event};
 pub use id::{

@@ -6,7 +6,7 @@ use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::{SignedVote, Vote},
-    can_vote,
+    can_vote, check_proposal_funded,
     governance::{Role, ServiceAccount, SignaturePurpose, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
@@ -60,6 +60,7 @@ fn about_proposals() -> Vec<Operation> {
                     approver_id: approver.0,
                     vote,
                     message: request.approval_message,
+                    warning: request.warning,
                 })
             },
         )
@@ -276,6 +277,8 @@ pub struct VoteRequest {
     pub proposal: Row,
     /// The message to sign, or `None` once the proposal is closed.
     pub approval_message: Option<String>,
+    /// Why the withdrawal's account can't fund it now. `None` unless the caller can vote.
+    pub warning: Option<views::Reason>,
 }
 
 impl Application {
@@ -296,7 +299,12 @@ impl Application {
     ) -> Result<VoteRequest, ApiError> {
         let proposal = self.proposal(caller, id).await?;
         let approval_message = self.bus().approval_message(id, vote, approver).ok();
-        Ok(VoteRequest { proposal, approval_message })
+        let unfunded = self.bus().read(|state| check_proposal_funded(state, id)).err();
+        let warning = match unfunded.filter(|_| self.can_vote(caller, id).is_ok()) {
+            Some(refusal) => Some(self.presenter_with(caller, false).await.view(&refusal.reason)),
+            None => None,
+        };
+        Ok(VoteRequest { proposal, approval_message, warning })
     }
 
     /// Refuses if the caller can't vote on the proposal now.

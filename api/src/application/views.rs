@@ -388,6 +388,9 @@ views! {
         /// The message, whose UTF-8 bytes are signed. Null once the request is no longer pending.
         #[schema(example = "Strongroom asks you to approve a transfer.\n…")]
         message: Option<String>,
+        /// Why the withdrawal's account can't fund it now, if the caller can vote. Show this to the
+        /// approver. It isn't signed.
+        warning: Option<Reason>,
     }
     /// A problem that only a human can resolve.
     Alert {

@@ -36,7 +36,8 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
 
-/// Checks that `user` can include this proposal in a bulk approval now.
+/// Checks that `user` can include this proposal in a bulk approval now. An unfunded withdrawal must
+/// be opened alone, so that the approver sees its warning.
 pub fn can_bulk_approve(
     state: &State,
     id: ProposalId,
@@ -44,7 +45,8 @@ pub fn can_bulk_approve(
     now: Timestamp,
 ) -> Result<(), Refusal> {
     listed(state, id)?;
-    can_vote(state, id, user, now)
+    can_vote(state, id, user, now)?;
+    super::check_proposal_funded(state, id)
 }
 
 /// Returns the message that `approver` signs to approve these proposals, in this order.

@@ -69,7 +69,7 @@ pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
 };
-pub use overdrafts::{can_cancel_unfunded, check_funded};
+pub use overdrafts::{can_cancel_unfunded, check_funded, check_proposal_funded};
 pub use own_node::node_headroom;
 pub use proposal::{
     can_vote, check_still_approved, counted_voters, is_void as is_proposal_void, proposal_context,

@@ -9,10 +9,11 @@
 
 use super::{DecisionResult, Events, calls, decide_on};
 use crate::{
-    AccountId, Aggregate as _, Amount, ErrorCode, Event, Refusal, State, Stream, TransferId,
-    account,
+    AccountId, Aggregate as _, Amount, ErrorCode, Event, ProposalId, Refusal, State, Stream,
+    TransferId, account,
     attestation::ChainClaim,
     deposit::Deposit,
+    proposal::Subject,
     reasons,
     transfer::{self, Attempts, ReturnPurpose, TransferRequest},
 };
@@ -44,6 +45,16 @@ pub fn check_funded(
         return Ok(());
     }
     request.held()?.keys().try_for_each(|asset| check_account(state, request.intent.payer(*asset)))
+}
+
+/// Applies [`check_funded`] to the withdrawal that a proposal would approve, if any.
+///
+/// This only informs approvers. A vote counts either way, because the deposit may return.
+pub fn check_proposal_funded(state: &State, id: ProposalId) -> Result<(), Refusal> {
+    let subject = state.proposal(id).votes().map(|votes| &votes.opened.subject);
+    let Some(Subject::Transfer(proposed)) = subject else { return Ok(()) };
+    let request = state.transfer(proposed.intent.transfer).request();
+    request.map_or(Ok(()), |request| check_funded(state, request, None))
 }
 
 /// Returns whether an overdraft lets the server cancel the transfer. A disputed deposit doesn't,

@@ -1557,6 +1557,11 @@ export interface components {
              * @enum {string}
              */
             vote: "approve" | "reject";
+            /**
+             * @description Why the withdrawal's account can't fund it now, if the caller can vote. Show this to the
+             *     approver. It isn't signed.
+             */
+            warning?: components["schemas"]["Reason"] | null;
         };
         /** @description A page of a list. */
         ApprovalPage: {

@@ -91,24 +91,6 @@ class AdmittedAsset(BaseModel):
     """A token's standard and contract, as in CAIP-19. Null for a native asset."""
 
 
-class ApprovalMessage(BaseModel):
-    """The message that an approver signs to cast one vote."""
-
-    model_config = ConfigDict(
-        extra="allow",
-    )
-    approval_id: str
-    """The approval request."""
-    approver_id: str
-    """The only approver for whom the message is valid."""
-    message: str | None = None
-    """The message, whose UTF-8 bytes are signed. Null once the request is no longer pending."""
-    object: str
-    """Always `approval_message`."""
-    vote: str
-    """The vote that the message casts: `approve` or `reject`. Known values: `approve`, `reject`."""
-
-
 class ApprovalUnverified(BaseModel):
     """Values that don't follow from the log alone, as of now. Null in events."""
 
@@ -757,6 +739,29 @@ class Approval(BaseModel):
     """All votes so far, oldest first."""
     wallet_id: str | None = Field(...)
     """The wallet that pays the transfer."""
+
+
+class ApprovalMessage(BaseModel):
+    """The message that an approver signs to cast one vote."""
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    approval_id: str
+    """The approval request."""
+    approver_id: str
+    """The only approver for whom the message is valid."""
+    message: str | None = None
+    """The message, whose UTF-8 bytes are signed. Null once the request is no longer pending."""
+    object: str
+    """Always `approval_message`."""
+    vote: str
+    """The vote that the message casts: `approve` or `reject`. Known values: `approve`, `reject`."""
+    warning: Reason | None = None
+    """
+    Why the withdrawal's account can't fund it now, if the caller can vote. Show this to the
+    approver. It isn't signed.
+    """
 
 
 class BookTransfer(BaseModel):

@@ -4,7 +4,8 @@
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use strongroom_cli::{Ballot, UserConfigFile};
-use strongroom_domain::approval_message::Vote;
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::{Command, approval_message::Vote};
 use strongroom_terminal::CliOutput;
 
 use crate::home::{Running, ServerHome, approval_key, payment};
@@ -101,5 +102,37 @@ async fn the_page_shows_the_text_of_the_chosen_proposals() {
     for (proposal, is_listed) in proposals.iter().zip([true, false, true]) {
         assert_eq!(page.contains(&format!("Proposal:     {proposal}")), is_listed, "{page}");
     }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn approvers_are_warned_of_an_overdrawn_account() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let proposal = request_payments(&home, &server).await.remove(0);
+    let ada = home.token("ada");
+    let message = format!("/approvals/{proposal}/message");
+    assert!(server.get(&ada, &message).await.body["warning"].is_null());
+    server.stop().await;
+    home.with_bus(async |bus| {
+        let deposit = bus.read(|state| *state.deposits.keys().next().unwrap());
+        bus.run(Command::RevertDeposit { deposit }).await;
+    });
+
+    let server = home.serve().await;
+    let bulk = server.get(&ada, &format!("{PATH}?proposals={proposal}")).await.body;
+    assert_eq!(bulk["left_out"][0]["code"], "account_overdraft", "{bulk}");
+    let page = server.raw(&format!("/approvals/{proposal}"), Some(&ada)).await.text();
+    assert!(page.contains("the account is overdrawn by"), "{page}");
+    let ballot = Ballot {
+        proposals: vec![proposal.parse().unwrap()],
+        vote: Vote::Approve,
+        is_confirmed: true,
+    };
+    let config = UserConfigFile { config: Some(home.user_config("ada", &server.url)) };
+    let mut out = Vec::new();
+    ballot.cast(&config, &mut CliOutput::to(&mut out)).await.unwrap();
+    let out = String::from_utf8(out).unwrap();
+    assert!(out.contains("the account is overdrawn"), "{out}");
     server.stop().await;
 }

@@ -6,19 +6,17 @@
 //! time has passed since an approval.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{
-    Command, ErrorCode, Refusal, SignerId, State,
-    governance::Role,
-    key::Key,
-    signer::OfflineSessionCompleted,
-    transfer::{Transfer, TransferRequest},
+    Command, ErrorCode, Refusal, SignerId, State, Timestamp, governance::Role, key::Key,
+    proposal::Proposal, signer::OfflineSessionCompleted,
 };
 use strongroom_store::Record;
 use strongroom_transport::codes::{CodeError, Scan};
@@ -123,7 +121,7 @@ struct Medium {
     /// recorded offline session.
     after: Option<u64>,
     /// Whether the medium has little capacity, as QR codes do. It then includes only the
-    /// checkpoints that open withdrawals need.
+    /// checkpoints that waiting periods and open withdrawals need.
     small: Option<bool>,
 }
 
@@ -136,7 +134,7 @@ impl Application {
     ) -> Result<views::OfflineSessionMedium, ApiError> {
         let signer: SignerId = call.id()?;
         let medium = call.request;
-        let (last_read, overlap, approval_times) = self.bus().read(|state| {
+        let (last_read, overlap) = self.bus().read(|state| {
             if !state.governance.in_force()?.is_offline(signer) {
                 return Err(ApiError::NotFound { what: "offline signer", id: signer.to_string() });
             }
@@ -144,7 +142,7 @@ impl Application {
                 state.signers.get(&signer).and_then(|signer| signer.offline_session.as_ref());
             let last_read =
                 offline_session.map_or(0, |offline_session| offline_session.head.position.get());
-            Ok((last_read, greatest_overlap(state, signer), approval_times(state)))
+            Ok((last_read, greatest_overlap(state, signer)))
         })?;
         let end = self.bus().log().head().position.get();
         // If too few witnesses remain for the most demanding key, the signer can still use its
@@ -158,11 +156,9 @@ impl Application {
         super::log::position_after(after)?;
         let mut checkpoints = self.custody()?.checkpoints.for_medium(after);
         if medium.small.unwrap_or_default() {
-            let veto_period_s = self.bus().read(|state| {
-                state.governance.in_force().map(|governance| governance.quorums.policy_delay_s)
-            })?;
-            let veto_start = (self.bus().now().micros() / 1_000_000).saturating_sub(veto_period_s);
-            checkpoints = needed_checkpoints(&checkpoints, &approval_times, veto_start);
+            let now = self.bus().now();
+            let needed = self.bus().read(|state| NeededTimes::new(state, signer, now))?;
+            checkpoints = needed.select(&checkpoints);
         }
         let checkpoints = checkpoints.iter().map(|checkpoint| checkpoint.text.clone()).collect();
         Ok(views::OfflineSessionMedium { signer: signer.to_string(), after, checkpoints })
@@ -196,81 +192,162 @@ impl Application {
     }
 }
 
+/// Returns whether the signer has a part in the key, or is about to.
+fn participates(key: &Key, signer: SignerId) -> bool {
+    key.plan().is_some_and(|plan| plan.participants.contains(&signer))
+        || key.existing().is_ok_and(|key| key.index_of(signer).is_some())
+}
+
 /// Returns the greatest witness overlap that any of the signer's keys requires, or the minimum of 1
 /// if it has no key yet.
 fn greatest_overlap(state: &State, signer: SignerId) -> u16 {
-    let is_its = |key: &Key| {
-        key.plan().is_some_and(|plan| plan.participants.contains(&signer))
-            || key.existing().is_ok_and(|key| key.index_of(signer).is_some())
-    };
-    let keys = state.keys.iter().filter(|(_, key)| is_its(key));
+    let keys = state.keys.iter().filter(|(_, key)| participates(key, signer));
     keys.map(|(id, _)| state.overlap(*id)).max().unwrap_or(1)
 }
 
-/// Returns the approval times of the open withdrawals with a time lock, in Unix seconds.
-fn approval_times(state: &State) -> Vec<u64> {
-    let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));
-    let time_locked = open.filter_map(Transfer::request).filter(|request| request.delay_s > 0);
-    time_locked
-        .filter_map(|TransferRequest { approved_at, .. }| {
-            Some(approved_at.as_ref()?.micros() / 1_000_000)
-        })
-        .collect()
+/// The times near which a small medium needs a checkpoint. A signer dates each entry by the first
+/// checkpoint that covers it, so without these it would restart periods that are long over.
+struct NeededTimes {
+    /// When open withdrawals were requested and approved, and when the running veto and cooling-off
+    /// periods began. The next checkpoint proves it, and no later medium carries that one.
+    starts: Vec<SystemTime>,
+    /// Entries before these times are past a veto period, a cooling-off period or a velocity window.
+    /// The previous checkpoint proves it.
+    cutoffs: Vec<SystemTime>,
 }
 
-/// Keeps the first checkpoint after each approval, because signers measure the withdrawal's time
-/// lock from it. Also keeps all of the newest size: there can be several, which together have the
-/// newest cosignature of each witness. And keeps the last one before `veto_start`, which proves that
-/// the veto periods of all earlier approvals are over. Times are in Unix seconds.
-fn needed_checkpoints(
-    checkpoints: &[Arc<CosignedCheckpoint>],
-    approval_times: &[u64],
-    veto_start: u64,
-) -> Vec<Arc<CosignedCheckpoint>> {
-    let newest = checkpoints.last().map_or(0, |last| last.head.size);
-    let veto_start = UNIX_EPOCH.checked_add(Duration::from_secs(veto_start));
-    let before_veto =
-        checkpoints.iter().rposition(|checkpoint| Some(checkpoint.since) < veto_start);
-    let is_first = |index: usize, checkpoint: &CosignedCheckpoint| {
-        approval_times.iter().any(|seconds| {
-            let approved_at = UNIX_EPOCH.checked_add(Duration::from_secs(*seconds));
-            let before = index.checked_sub(1).and_then(|index| checkpoints.get(index));
-            // `since` is about when enough witnesses had cosigned the checkpoint.
-            approved_at.is_some_and(|at| {
-                checkpoint.since >= at && before.is_none_or(|before| before.since < at)
-            })
-        })
-    };
-    let needed = |(index, checkpoint): (usize, &Arc<CosignedCheckpoint>)| {
-        (checkpoint.head.size == newest
-            || before_veto == Some(index)
-            || is_first(index, checkpoint))
-        .then(|| Arc::clone(checkpoint))
-    };
-    checkpoints.iter().enumerate().filter_map(needed).collect()
+impl NeededTimes {
+    fn new(state: &State, signer: SignerId, now: Timestamp) -> Result<Self, Refusal> {
+        let governance = state.governance.in_force()?;
+        let policy = &governance.policy;
+        let before = |time: Timestamp, seconds: u64| {
+            UNIX_EPOCH
+                + Duration::from_micros(time.micros()).saturating_sub(Duration::from_secs(seconds))
+        };
+        let cooling_off_s = policy.cooling_off_s();
+        let periods = [governance.quorums.policy_delay_s, cooling_off_s];
+        let periods = periods.iter().chain(&governance.earlier_veto_periods_s);
+        let cutoffs = periods.map(|seconds| before(now, *seconds)).collect();
+
+        let changes = state.proposals.values().filter_map(Proposal::votes);
+        let changes = changes.filter(|votes| votes.opened.has_veto_period());
+        let listed = governance.destinations_since.values().flat_map(BTreeMap::values).copied();
+        let cooling_off = listed.filter(|since| since.plus_seconds(cooling_off_s) > now);
+        let starts = changes.filter_map(|votes| votes.approved_at).chain(cooling_off);
+        let mut needed = Self { starts: starts.map(|at| before(at, 0)).collect(), cutoffs };
+
+        let key = |wallet| state.keys.get(&state.wallets.get(wallet)?.active().ok()?.key);
+        for request in
+            state.open_transfers.iter().filter_map(|id| state.transfers.get(id)?.request())
+        {
+            if !key(&request.intent.wallet).is_some_and(|key| participates(key, signer)) {
+                continue;
+            }
+            // Even without a time lock: signers apply the current policy, which may also limit hours.
+            needed
+                .starts
+                .extend(request.at.iter().chain(&request.approved_at).map(|at| before(*at, 0)));
+            if let Some(at) = request.at {
+                needed.cutoffs.extend(policy.velocity_windows_s().map(|window| before(at, window)));
+            }
+        }
+        Ok(needed)
+    }
+
+    /// Keeps the checkpoints for these times, and all of the newest size: there can be several, which
+    /// together have the newest cosignature of each witness.
+    fn select(&self, checkpoints: &[Arc<CosignedCheckpoint>]) -> Vec<Arc<CosignedCheckpoint>> {
+        let newest = checkpoints.last().map_or(0, |last| last.head.size);
+        // `since` is about when enough witnesses had cosigned the checkpoint.
+        let times = || checkpoints.iter().map(|checkpoint| checkpoint.since);
+        let after = self.starts.iter().filter_map(|at| times().position(|time| time >= *at));
+        let before = self.cutoffs.iter().filter_map(|at| times().rposition(|time| time < *at));
+        let needed: BTreeSet<_> = after.chain(before).collect();
+        let kept = checkpoints
+            .iter()
+            .enumerate()
+            .filter(|(index, checkpoint)| checkpoint.head.size == newest || needed.contains(index));
+        kept.map(|(_, checkpoint)| Arc::clone(checkpoint)).collect()
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use strongroom_domain::{
+        governance::{GovernanceQuorums, UserChange},
+        policy::{Allowlist, LimitPer, Policy, Velocity, VelocityLimit},
+        proposal::Subject,
+    };
+    use strongroom_domain_testkit::{
+        genesis::{allowlisted, rule},
+        institution::*,
+        ledger::TestLedger,
+        names::*,
+    };
     use strongroom_eventlog::TreeHead;
 
     use super::*;
 
-    #[test]
-    fn a_small_medium_proves_that_time_locks_and_veto_periods_are_over() {
-        let checkpoints = [10, 20, 30, 40, 50, 60].map(|seconds| {
+    const HOUR_S: u64 = 3_600;
+
+    /// Of checkpoints from one second after each of the last 100 full hours, returns the ages of
+    /// those on the signer's small medium, in hours.
+    fn ages_on_medium(ledger: &TestLedger, signer: SignerId) -> Vec<u64> {
+        let now = UNIX_EPOCH + Duration::from_micros(ledger.now.micros());
+        let checkpoints = (1..=100).map(|size| {
             Arc::new(CosignedCheckpoint {
                 origin: String::new(),
-                head: TreeHead { size: seconds, ..TreeHead::EMPTY },
+                head: TreeHead { size, ..TreeHead::EMPTY },
                 text: String::new(),
                 cosigners: Vec::new(),
-                since: UNIX_EPOCH + Duration::from_secs(seconds),
+                since: now + Duration::from_secs(1) - Duration::from_hours(100 - size),
             })
         });
-        for (veto_start, expected) in [(5, vec![20, 60]), (45, vec![20, 40, 60])] {
-            let needed = needed_checkpoints(&checkpoints, &[15], veto_start);
-            let sizes: Vec<_> = needed.iter().map(|checkpoint| checkpoint.head.size).collect();
-            assert_eq!(sizes, expected);
-        }
+        let needed = NeededTimes::new(&ledger.state, signer, ledger.now).unwrap();
+        let kept = needed.select(&checkpoints.collect::<Vec<_>>());
+        kept.iter().map(|checkpoint| 100 - checkpoint.head.size).collect()
+    }
+
+    #[test]
+    fn a_small_medium_proves_that_every_waiting_period_is_over() {
+        let mut config = governance_with_officers();
+        config.quorums.policy_delay_s = 48 * HOUR_S;
+        let shorter = GovernanceQuorums { policy_delay_s: 5 * HOUR_S, ..config.quorums.clone() };
+        let max = VelocityLimit::Count { transfers: 9 };
+        let daily = Velocity { window_s: 24 * HOUR_S, per: LimitPer::Wallet, max };
+        config.policy.rules.push(rule("daily", daily));
+        let mut ledger = TestLedger::new(config).create_wallets().fund();
+        let (proposal, expires_at) = (transfer_proposal(9), ledger.in_an_hour());
+        let subject = Subject::Users(UserChange::ChangeQuorums(shorter));
+        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        ledger.approve(proposal, &[ANN, BEN]);
+        ledger.run(ledger.request(1, LTC_WALLET, 1_000));
+        ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+        ledger.wait(10 * HOUR_S);
+
+        let (old_veto, window, time_lock, veto, cooling_off) = (49, 35, 10, 6, 2);
+        let all = [old_veto, window, time_lock, veto, cooling_off, 0];
+        assert_eq!(ages_on_medium(&ledger, signer(1)), all);
+        assert_eq!(ages_on_medium(&ledger, signer(9)), [old_veto, veto, cooling_off, 0]);
+    }
+
+    #[test]
+    fn a_small_medium_proves_when_running_periods_began() {
+        let mut config = governance_with_officers();
+        config.quorums.policy_delay_s = 24 * HOUR_S;
+        config.policy.rules.push(rule("cool", Allowlist { cooling_off_s: 48 * HOUR_S }));
+        let mut policy = Policy { version: 2, ..config.policy.clone() };
+        policy.destinations.push(allowlisted(LTC.network(), address("rltc1qnew"), "new"));
+        let mut ledger = TestLedger::new(config);
+        let (proposal, expires_at) = (transfer_proposal(9), ledger.in_an_hour());
+        let subject = Subject::PolicyChange(policy);
+        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        ledger.approve(proposal, &[ANN, BEN]);
+        ledger.wait(23 * HOUR_S);
+        assert_eq!(ages_on_medium(&ledger, signer(1)), [49, 25, 23, 0]);
+        ledger.wait(HOUR_S);
+        ledger.run(Command::EnactProposal { proposal });
+        ledger.wait(3 * HOUR_S);
+        assert_eq!(ages_on_medium(&ledger, signer(1)), [49, 25, 3, 0]);
     }
 }

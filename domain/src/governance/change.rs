@@ -212,7 +212,7 @@ impl ActiveGovernance {
             UserChange::ChangeQuorums(quorums) if self.quorums == *quorums => {
                 return refuse(reasons::quorums_unchanged());
             }
-            UserChange::ChangeQuorums(quorums) => self.quorums = quorums.clone(),
+            UserChange::ChangeQuorums(quorums) => self.change_quorums(quorums),
             UserChange::ChangeWitnesses(witnessing) if self.witnessing == *witnessing => {
                 return refuse(reasons::witnesses_unchanged());
             }
@@ -229,6 +229,12 @@ impl ActiveGovernance {
             }
         }
         Ok(())
+    }
+
+    fn change_quorums(&mut self, quorums: &GovernanceQuorums) {
+        self.earlier_veto_periods_s.insert(self.quorums.policy_delay_s);
+        self.earlier_veto_periods_s.remove(&quorums.policy_delay_s);
+        self.quorums = quorums.clone();
     }
 
     fn change_builds(&mut self, builds: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {

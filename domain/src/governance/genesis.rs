@@ -144,6 +144,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             approval_origins: governance.approval_origins.clone(),
             compliance_origins: governance.compliance_origins.clone(),
             quorums: governance.quorums.clone(),
+            earlier_veto_periods_s: BTreeSet::new(),
             policy: governance.policy.clone(),
             destinations_since: since,
             witnessing: governance.witnessing.clone(),

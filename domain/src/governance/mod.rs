@@ -85,6 +85,10 @@ pub struct ActiveGovernance {
     pub compliance_origins: BTreeSet<String>,
     /// Who must approve governance changes.
     pub quorums: GovernanceQuorums,
+    /// The veto periods that were in force before, in seconds. Each change keeps the period under
+    /// which it was proposed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub earlier_veto_periods_s: BTreeSet<u64>,
     /// The policy in force, which governs transfers.
     pub policy: Policy,
     /// When each destination was added to the allowlist. Those from the genesis entry are dated at

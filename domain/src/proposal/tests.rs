@@ -108,6 +108,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             compliance: None,
         },
         witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
+        earlier_veto_periods_s: [].into(),
         rollbacks: 0,
     };
     let place = ProposalContext {

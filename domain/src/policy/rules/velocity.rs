@@ -345,6 +345,14 @@ pub struct LimitUsed {
 }
 
 impl Policy {
+    /// Returns the window of each velocity limit on withdrawals, in seconds.
+    pub fn velocity_windows_s(&self) -> impl Iterator<Item = u64> {
+        self.rules.iter().filter_map(|rule| {
+            let RuleEffect::Velocity(Velocity { window_s, .. }) = rule.effect else { return None };
+            Some(window_s)
+        })
+    }
+
     /// Returns whether velocity rules bound each wallet's outflow of every asset in `scope`. If
     /// `only` is set, just that asset is checked.
     pub(crate) fn limits(&self, scope: &Scope, only: Option<Asset>) -> bool {

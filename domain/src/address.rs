@@ -45,7 +45,7 @@ impl Address {
     }
 
     /// Returns a range that contains every address with [the same spender](Self::has_same_spender).
-    pub(crate) fn spender_range(&self) -> RangeInclusive<Self> {
+    pub fn spender_range(&self) -> RangeInclusive<Self> {
         match self.payment_part() {
             Some((prefix, _)) => {
                 Self(format!("{prefix}1").into())..=Self(format!("{prefix}2").into())

@@ -3,7 +3,7 @@
 
 use crate::{ApplyError, Column, Projection, Rows};
 use serde_json::json;
-use strongroom_domain::{Event, lists::ListEvent};
+use strongroom_domain::{Address, Event, lists::ListEvent};
 
 /// Imports of sanctions lists, with one row per log entry.
 pub static LISTS: Projection = Projection {
@@ -56,12 +56,22 @@ pub static LISTED_ADDRESSES: Projection = Projection {
     },
 };
 
-/// Returns whether an address is on a list that the policy in force requires.
-pub(super) fn is_listed(rows: &Rows<'_>, address: &str) -> Result<bool, ApplyError> {
-    // With the `+`, SQLite parses the policy only after it has found the address.
-    let sql = "SELECT 1 FROM listed_addresses WHERE address = ? AND +list IN (
+/// Returns whether an address, or another with the same spender, is on a list that the policy in force
+/// requires.
+pub(super) fn is_listed(rows: &Rows<'_>, address: &Address) -> Result<bool, ApplyError> {
+    // With the `+`, SQLite parses the policy only after it has found an address.
+    let sql = "SELECT address FROM listed_addresses WHERE address BETWEEN ? AND ? AND +list IN (
                    SELECT value FROM json_each(
                        (SELECT policy FROM policies ORDER BY row DESC LIMIT 1),
                        '$.compliance.lists.need'))";
-    Ok(rows.db().prepare_cached(sql)?.exists([address])?)
+    let (first, last) = address.spender_range().into_inner();
+    let mut statement = rows.db().prepare_cached(sql)?;
+    for listed in
+        statement.query_map([first.as_str(), last.as_str()], |row| row.get::<_, String>(0))?
+    {
+        if listed?.parse().is_ok_and(|listed| address.has_same_spender(&listed)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -13,6 +13,7 @@ use strongroom_domain::{
     freeze::{FreezeEvent, Set},
     governance::{GovernanceEvent, SignerChange, UserChange},
     key::KeyEvent,
+    lists::ListEvent,
     reconciliation::ReconciliationEvent,
     screening::{
         ScreeningAuthor, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
@@ -27,7 +28,7 @@ pub static SECURITY_EVENTS: Projection = Projection {
     row: "security_event",
     description: "Security events in the log: changes to access rights, the policy and keys, and everything \
                   that stopped a transfer. Sign-ins aren't in the log: see the authentication events.",
-    key: &["position", "number"],
+    key: &["position", "number", "stream"],
     owner: None,
     columns: &[
         Column::integer("number", "The event's place in its log entry, starting at 1."),
@@ -69,9 +70,15 @@ pub static SECURITY_EVENTS: Projection = Projection {
 type Classified = (&'static str, &'static str, &'static str, Value);
 
 fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    let Some((kind, category, severity, cells)) = classify(rows, logged)? else {
-        return Ok(());
-    };
+    let mut events = classify(rows, logged)?.into_iter().chain(deposit_matches(rows, logged)?);
+    events.try_for_each(|event| insert(rows, logged, event))
+}
+
+fn insert(
+    rows: &Rows<'_>,
+    logged: &LoggedEvent<'_>,
+    (kind, category, severity, cells): Classified,
+) -> Result<(), ApplyError> {
     let mut actor = logged.actor.to_owned();
     if let Some(proposal) = cells.get("proposal").and_then(Value::as_str)
         && let Some(proposal) = rows.for_projection(&PROPOSALS).find(&[&proposal])?
@@ -95,7 +102,6 @@ fn classify(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<Option<Classifi
         Event::Key(event) => key(event),
         Event::Signer(event) => signer(event),
         Event::Transfer(event) => transfer(event),
-        Event::Deposit(DepositEvent::QueuedForScreening(_)) => queued_deposit(rows, logged.stream)?,
         Event::Screening(ScreeningEvent::ScreeningResult(result)) => screening(result),
         Event::Freeze(event) => Some(freeze(rows, event)?),
         Event::Reconciliation(ReconciliationEvent::DiscrepancyFound(found)) => {
@@ -243,15 +249,43 @@ fn transfer(event: &TransferEvent) -> Option<Classified> {
     })
 }
 
-/// No event records that a deposit's source address is listed, because every reader derives it.
-fn queued_deposit(rows: &Rows<'_>, stream: Stream) -> Result<Option<Classified>, ApplyError> {
-    let Stream::Deposit(id) = stream else { return Ok(None) };
-    for address in rows.for_projection(&DEPOSITS).get(&[&id])?.texts("source_addresses") {
-        if is_listed(rows, address)? {
-            return Ok(Some(("sanctions_match", "sanctions", "high", json!({}))));
+/// Returns a match for each deposit that is held for a listed source address as of this event. No event
+/// records that, because every reader derives it.
+fn deposit_matches(
+    rows: &Rows<'_>,
+    logged: &LoggedEvent<'_>,
+) -> Result<Vec<Classified>, ApplyError> {
+    use GovernanceEvent::{PolicyChanged, PolicyTightened};
+    let candidates = match (logged.stream, logged.event) {
+        (Stream::Deposit(id), Event::Deposit(DepositEvent::QueuedForScreening(_))) => {
+            vec![id.to_string()]
+        }
+        (_, Event::List(ListEvent::ListRead(read))) if !read.added.is_empty() => {
+            unmatched_deposits(rows)?
+        }
+        (_, Event::Governance(PolicyChanged(_) | PolicyTightened(_))) => unmatched_deposits(rows)?,
+        _ => Vec::new(),
+    };
+    let mut matches = Vec::new();
+    for id in candidates {
+        let deposit = rows.for_projection(&DEPOSITS).get(&[&id])?;
+        for source in deposit.texts("source_addresses") {
+            let source = source.parse().map_err(|error| ApplyError::Misfit(format!("{error}")))?;
+            if is_listed(rows, &source)? {
+                let stream = format!("deposit-{id}");
+                matches.push(("sanctions_match", "sanctions", "high", json!({ "stream": stream })));
+                break;
+            }
         }
     }
-    Ok(None)
+    Ok(matches)
+}
+
+/// Returns the IDs of the deposits that await screening and have no match yet.
+fn unmatched_deposits(rows: &Rows<'_>) -> Result<Vec<String>, ApplyError> {
+    let sql = "SELECT deposit FROM deposits WHERE state = 'pending_screening' AND 'deposit-' || deposit
+               NOT IN (SELECT stream FROM security_events WHERE kind = 'sanctions_match') ORDER BY row";
+    Ok(rows.db().prepare_cached(sql)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?)
 }
 
 /// The log has only the verdict. What matched, and on which list, stays on the compliance server.

@@ -67,16 +67,30 @@ async fn a_deposit_from_a_listed_address_is_a_sanctions_match() {
             source_addresses: Some(sources.iter().copied().cloned().collect()),
             ..wallet.deposit(format!("{}:{index}", "ef".repeat(32)), 1_000_000)
         };
-        bus.credit(from(0, &[&home.allowed])).await;
-        bus.credit(from(1, &[&home.allowed, &home.stranger])).await
+        let required_later = bus.credit(from(0, &[&home.allowed])).await;
+        let listed_before = bus.credit(from(1, &[&home.allowed, &home.stranger])).await;
+
+        // These wait for a list that has never been read. It then names their payment credential.
+        let require = |list: &'static str| {
+            bus.change_policy(move |policy| {
+                policy.compliance.as_mut().unwrap().lists.need.insert(label(list));
+            })
+        };
+        require("new").await;
+        let staked = |stake| format!("addr1{}{stake}", "q".repeat(46)).parse::<Address>().unwrap();
+        let listed_later = bus.credit(from(2, &[&staked("a")])).await;
+        let same_spender = bus.credit(from(3, &[&staked("c")])).await;
+        list_only(bus, "new", &staked("a")).await;
+        require("other").await;
+        [listed_before, listed_later, same_spender, required_later]
     });
     let server = home.serve().await;
     let eve = home.token("eve");
     let matches = server.list(&eve, "/security-events?kind=sanctions_match").await;
     let streams: Vec<_> = matches.iter().map(|event| event["stream"].clone()).collect();
-    assert_eq!(streams, [format!("deposit-{held}")]);
+    assert_eq!(streams, held.map(|id| format!("deposit-{id}")));
     let page = server.raw("/security", Some(&eve)).await.text();
-    assert!(page.contains("<dt>Sanctions matches</dt><dd>1</dd>"), "{page}");
+    assert!(page.contains("<dt>Sanctions matches</dt><dd>4</dd>"), "{page}");
     assert!(page.contains("Sanctions match on a deposit"), "{page}");
     server.stop().await;
 }

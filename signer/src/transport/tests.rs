@@ -241,7 +241,7 @@ fn a_body_over_the_limit_ends_the_connection() {
 
 #[test]
 fn incomplete_frames_and_silence_time_out() {
-    let brief = Duration::from_millis(200);
+    let brief = Duration::from_secs(2);
     let long = Duration::from_hours(1);
     // Requires the listener to close the connection. The client's own read timeout would give
     // `WouldBlock` instead.

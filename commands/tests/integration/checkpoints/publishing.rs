@@ -27,11 +27,14 @@ fn often() -> CheckpointSettings {
     CheckpointSettings { every: Duration::from_millis(10), ..on_demand() }
 }
 
+/// For tests that wait out a timeout. A round must still succeed within it on a busy machine.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(3);
+
 #[tokio::test]
 async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     let parts = PublisherParts::new().await;
-    let publisher = parts
-        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher =
+        parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
@@ -58,8 +61,8 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
 #[tokio::test]
 async fn a_key_with_threshold_two_needs_one_more_witness() {
     let parts = PublisherParts::new().await;
-    let publisher = parts
-        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher =
+        parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
@@ -209,8 +212,7 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
 #[tokio::test]
 async fn too_few_witnesses_soon_raise_an_alert() {
     let parts = PublisherParts::new().await;
-    let publisher = parts
-        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..often() });
+    let publisher = parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..often() });
     parts.witnesses[0].set_mood(Mood::Away);
     parts.witnesses[1].set_mood(Mood::Away);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
@@ -231,8 +233,8 @@ async fn too_few_witnesses_soon_raise_an_alert() {
 #[tokio::test]
 async fn a_false_cosignature_does_not_count() {
     let parts = PublisherParts::new().await;
-    let publisher = parts
-        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher =
+        parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
     parts.witnesses[0].set_mood(Mood::False);
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;

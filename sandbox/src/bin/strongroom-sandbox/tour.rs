@@ -22,7 +22,7 @@ const COMPLIANCE_PORT: u16 = 8506;
 /// SIGTERM.
 pub(crate) fn run(root: &Path, options: &Run) {
     let started = Instant::now();
-    println!("\n== Starting the deployment. All steps take about three minutes.");
+    println!("\n== Starting the deployment. All steps take about a minute.");
     let networks = if options.lightning { Networks::with_lightning() } else { Networks::start() };
     let mut strongroom =
         Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);

@@ -58,8 +58,10 @@ struct Definition {
 /// Finds the type that `name` means in the file `from`: the deserializable type of that name whose
 /// path shares the longest prefix with `from`. Follows `#[serde(try_from)]`.
 fn resolve(name: &str, from: &str) -> Option<Definition> {
+    // `str::contains` is inlined, and so is very slow in unoptimized code.
+    let heads = [format!("struct {name} {{"), format!("enum {name} {{")];
     let declares = |text: &str| {
-        [format!("struct {name} {{"), format!("enum {name} {{")].iter().any(|at| text.contains(at))
+        heads.iter().any(|head| memchr::memmem::find(text.as_bytes(), head.as_bytes()).is_some())
     };
     let mut files: Vec<_> = FILES.iter().filter(|(_, text)| declares(text)).collect();
     let shared =

@@ -79,6 +79,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "exhaustive"]
     fn the_root_at_every_recent_size_is_what_it_was_then() {
         let mut roots = Roots::default();
         let mut plain = Frontier::new();

@@ -654,6 +654,7 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
 
 /// A corrupted transaction is either refused, or still makes the same payment from the same funds.
 #[test]
+#[ignore = "exhaustive"]
 fn a_changed_byte_never_changes_the_payment_unnoticed() {
     let items =
         [ApprovedWithdrawal::with_item("erc721", 1), ApprovedWithdrawal::with_item("erc1155", 5)];

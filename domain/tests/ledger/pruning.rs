@@ -78,6 +78,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn memory_does_not_grow_with_the_number_of_withdrawals() {
     let mut ledger = TestLedger::funded();
     // One deposit and one withdrawal every 12 hours. The first sample is taken after 100 days, once

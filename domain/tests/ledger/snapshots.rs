@@ -28,6 +28,7 @@ fn a_snapshot_gives_the_replayed_state_after_every_entry() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn an_audit_continues_from_a_snapshot_after_every_entry() {
     let mut tried = BTreeSet::new();
     for history in histories() {

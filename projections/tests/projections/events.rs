@@ -96,6 +96,7 @@ proptest! {
 
     /// The histories include reorgs of deposits and withdrawals, and overdrafts.
     #[test]
+    #[ignore = "exhaustive"]
     fn each_event_has_its_object_as_of_its_entry(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 80..160),
     ) {

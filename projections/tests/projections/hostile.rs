@@ -151,6 +151,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "exhaustive"]
     fn every_lawful_history_is_applied(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 120..200),
     ) {

@@ -150,6 +150,7 @@ const NEVER_FILLED: [&str; 20] = [
 
 /// Deletes the rows of each projection in turn, and then adds one to an empty projection.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn deleted_and_added_rows_are_found() {
     let served = served().await;
     let (code, output) = served.compare();

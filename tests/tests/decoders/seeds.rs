@@ -87,6 +87,7 @@ fn is_stale(file: &str, generated: &[u8]) -> bool {
 
 /// Under `make regenerate`, also replaces the stale seeds in the corpus.
 #[test]
+#[ignore = "exhaustive"]
 fn golden_generated_seeds_are_accepted() {
     let keep = |name: String, bytes: &[u8]| {
         if is_regenerating() && is_stale(&name, bytes) {

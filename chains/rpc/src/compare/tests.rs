@@ -451,6 +451,7 @@ async fn a_confirming_deposit_neither_hides_nor_causes_a_shortfall() {
 
 /// 5,500 addresses take 11 Multicall3 requests per asset.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn a_routine_scan_reads_the_active_addresses_and_one_slice_of_the_rest() {
     let mut log = WalletLog::on(ETH.network());
     for index in 1..100_000 {

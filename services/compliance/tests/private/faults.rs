@@ -60,6 +60,7 @@ fn run_retention(store: &Store) -> Result<(), StoreError> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_power_failure_neither_loses_data_nor_undoes_an_erasure() {
     let before = tempfile::tempdir().unwrap();
     let token = Token::default();

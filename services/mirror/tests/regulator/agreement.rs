@@ -204,7 +204,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: part_or_all(6, 60), max_shrink_iters: 20, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "needs postgres"]
+    #[ignore = "exhaustive; needs postgres"]
     fn every_log_that_a_signer_accepts_is_accepted_by_every_reader(
         has_forged_proof: bool,
         steps in vec(step(), 100),

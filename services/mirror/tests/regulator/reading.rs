@@ -92,7 +92,7 @@ impl Mirror {
 }
 
 #[test]
-#[ignore = "needs postgres"]
+#[ignore = "exhaustive; needs postgres"]
 fn a_result_for_an_earlier_entry_is_the_one_given_then() {
     let now = Mirror::new();
     for size in [now.pairs.len() / 3, now.pairs.len() * 2 / 3] {

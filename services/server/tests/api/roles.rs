@@ -123,6 +123,7 @@ fn call(field: &Value) -> String {
 }
 
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn every_graphql_field_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve().await;

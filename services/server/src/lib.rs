@@ -54,6 +54,7 @@ pub use strongroom_log_backends as log_backend;
 
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 
+use futures::future::LocalBoxFuture;
 use strongroom_api::{
     application::{Application, ApplicationParts, CustodyParts, Host, outbox},
     authorization::{Authorization, AuthorizationConfig},
@@ -100,7 +101,7 @@ pub struct Server {
 }
 
 /// Starts the monitor and the server, and serves until SIGTERM or SIGINT.
-pub async fn until_told(config: Config) -> Result<(), ServeError> {
+async fn until_told(config: Config) -> Result<(), ServeError> {
     outlive_terminal().map_err(ServeError::Signals)?;
     match hardening() {
         Some(given) if given.is_complete() => tracing::info!("{given}"),
@@ -150,11 +151,13 @@ impl Server {
     /// serving.
     ///
     /// On PostgreSQL and KurrentDB, this follows the log as a standby while another server holds the log.
-    pub async fn open(config: Config) -> Result<Self, ServeError> {
-        let directory = DataDirectory::open(&config.data)?;
-        directory.check_room()?;
-        let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
-        Box::pin(Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now))).await
+    pub fn open(config: Config) -> LocalBoxFuture<'static, Result<Self, ServeError>> {
+        Box::pin(async {
+            let directory = DataDirectory::open(&config.data)?;
+            directory.check_room()?;
+            let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
+            Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now)).await
+        })
     }
 
     /// Like [`Self::open`], with an open `sealer` for the data directory and a custom `clock` for
@@ -162,11 +165,17 @@ impl Server {
     ///
     /// This lets tests, which start hundreds of servers, derive the key from the passphrase only
     /// once.
-    pub async fn open_with_clock(
+    pub fn open_with_clock(
         config: Config,
         sealer: Arc<Sealer>,
         clock: Clock,
-    ) -> Result<Self, ServeError> {
+    ) -> LocalBoxFuture<'static, Result<Self, ServeError>> {
+        // The future is large. Also, rustc compiles all that a `pub async fn` reaches into the unit
+        // tests, which here would be the whole server.
+        Box::pin(Self::start(config, sealer, clock))
+    }
+
+    async fn start(config: Config, sealer: Arc<Sealer>, clock: Clock) -> Result<Self, ServeError> {
         let endpoints = config.webhooks.open_endpoints()?;
         let directory = DataDirectory::open(&config.data)?;
         let (tls, keys) = directory.keys_with_sealer(&sealer)?;

@@ -154,11 +154,7 @@ impl ServerHome {
             Ok(config) => {
                 let sealer = Arc::clone(&self.sealer);
                 let clock = Arc::new(strongroom_service::clock::now);
-                Box::pin(Server::open_with_clock(config, sealer, clock))
-                    .await
-                    .err()
-                    .unwrap()
-                    .to_string()
+                Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
             }
             Err(error) => error.to_string(),
         }

@@ -14,9 +14,15 @@ pub(crate) async fn serve(
     faults: &Arc<Faults>,
     respond: impl Fn(&str, Value) -> Value + Send + Sync + 'static,
 ) -> SocketAddr {
+    listen(faults, Arc::new(respond)).await
+}
+
+/// A trait object, so that the tasks aren't compiled again for each scenario.
+type Respond = dyn Fn(&str, Value) -> Value + Send + Sync;
+
+async fn listen(faults: &Arc<Faults>, respond: Arc<Respond>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let respond = Arc::new(respond);
     let faults = Arc::clone(faults);
     tokio::spawn(async move {
         loop {
@@ -30,11 +36,7 @@ pub(crate) async fn serve(
 }
 
 /// `None` if the client is gone.
-async fn serve_connection(
-    mut stream: TcpStream,
-    faults: &Faults,
-    respond: &(impl Fn(&str, Value) -> Value + Sync),
-) -> Option<()> {
+async fn serve_connection(mut stream: TcpStream, faults: &Faults, respond: &Respond) -> Option<()> {
     let mut request = Vec::new();
     let mut buffer = [0; 4096];
     let (headers, body) = loop {

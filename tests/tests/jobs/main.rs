@@ -193,10 +193,11 @@ fn simulate<T>(run: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     // One thread for `stop_clock`, and one for all other work that blocks.
     let runtime = runtime.enable_all().max_blocking_threads(2).build().unwrap();
-    runtime.block_on(async {
+    // Boxed, so that the scheduler isn't compiled again for each scenario.
+    runtime.block_on(futures::FutureExt::boxed_local(async {
         let _clock = stop_clock();
         run.await
-    })
+    }))
 }
 
 /// Runs the job until it has done everything, while one call fails. Returns the number of calls.

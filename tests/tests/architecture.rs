@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use strongroom_domain::Network;
 
 /// The top-level directories, from the highest layer to the lowest. A crate may depend only on
@@ -204,9 +205,9 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().canonicalize().unwrap()
 }
 
-/// Returns `cargo metadata` for this platform only, so that other platforms' packages needn't be
+/// The output of `cargo metadata` for this platform only, so that other platforms' packages needn't be
 /// downloaded. Packages of features that the tests are built without may still have to be.
-fn metadata() -> serde_json::Value {
+static METADATA: LazyLock<serde_json::Value> = LazyLock::new(|| {
     let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
     let version = String::from_utf8(version.stdout).unwrap();
     let platform = version.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
@@ -218,18 +219,18 @@ fn metadata() -> serde_json::Value {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
-}
+});
 
 /// Package names with the names of their normal (not dev) dependencies.
-fn normal_edges(metadata: &serde_json::Value) -> BTreeMap<String, BTreeSet<String>> {
-    let names: BTreeMap<&str, &str> = metadata["packages"]
+fn normal_edges() -> BTreeMap<String, BTreeSet<String>> {
+    let names: BTreeMap<&str, &str> = METADATA["packages"]
         .as_array()
         .unwrap()
         .iter()
         .map(|package| (package["id"].as_str().unwrap(), package["name"].as_str().unwrap()))
         .collect();
     let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for node in metadata["resolve"]["nodes"].as_array().unwrap() {
+    for node in METADATA["resolve"]["nodes"].as_array().unwrap() {
         let from = names[node["id"].as_str().unwrap()];
         for dependency in node["deps"].as_array().unwrap() {
             let kinds = dependency["dep_kinds"].as_array().unwrap();
@@ -303,9 +304,8 @@ fn layer(path: impl AsRef<Path>) -> usize {
 /// Also checks dev-dependencies and optional ones.
 #[test]
 fn dependencies_between_directories_point_downward() {
-    let metadata = metadata();
     let mut upward = Vec::new();
-    let packages = metadata["packages"].as_array().unwrap();
+    let packages = METADATA["packages"].as_array().unwrap();
     for package in packages.iter().filter(|package| package["source"].is_null()) {
         let own_layer = layer(package["manifest_path"].as_str().unwrap());
         for dependency in package["dependencies"].as_array().unwrap() {
@@ -340,9 +340,8 @@ fn included_files_point_downward() {
 /// testnets.
 #[test]
 fn no_product_crate_links_a_testkit() {
-    let metadata = metadata();
-    let edges = normal_edges(&metadata);
-    let packages = metadata["packages"].as_array().unwrap();
+    let edges = normal_edges();
+    let packages = METADATA["packages"].as_array().unwrap();
     for package in packages.iter().filter(|package| package["source"].is_null()) {
         let name = package["name"].as_str().unwrap();
         let directory = LAYERS[layer(package["manifest_path"].as_str().unwrap())];
@@ -355,7 +354,7 @@ fn no_product_crate_links_a_testkit() {
 
 #[test]
 fn no_crate_links_a_forbidden_one() {
-    let edges = normal_edges(&metadata());
+    let edges = normal_edges();
     let mut wrong = Vec::new();
     for (name, never) in NEVER_LINKS {
         let linked = if *name == "signer" {
@@ -373,7 +372,7 @@ fn no_crate_links_a_forbidden_one() {
 /// `signer/clippy.toml` bans the calls that open a connection without such a library.
 #[test]
 fn a_signer_connects_to_its_key_stores_and_to_nothing_else() {
-    let mut edges = normal_edges(&metadata());
+    let mut edges = normal_edges();
     edges.retain(|name, _| !CLIENTS.contains(&name.as_str()));
     let linked = links(&edges, "strongroom-signer");
     let connecting: Vec<_> = CONNECTS.iter().filter(|library| linked.contains(**library)).collect();

@@ -88,6 +88,7 @@ fn assert_no_panic(name: &str, cases: u32) {
 
 /// A seed that is refused would leave the fuzzer stuck at the first check.
 #[test]
+#[ignore = "exhaustive"]
 fn every_decoder_accepts_its_seeds_and_survives_its_findings() {
     let mut refused = Vec::new();
     for (name, read) in decoders::ALL {

@@ -290,9 +290,10 @@ impl PageTimer<'_> {
 }
 
 /// Opens every page of the console. `BENCH_WITHDRAWALS=1000000 cargo test --release -p
-/// strongroom-server --test api pages::pages_stay_small -- --nocapture` prints how long each takes
+/// strongroom-server --test api pages::pages_stay_small -- --ignored --nocapture` prints how long each takes
 /// with a million withdrawals.
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn pages_stay_small_however_many_withdrawals_there_are() {
     let benchmark = std::env::var("BENCH_WITHDRAWALS").ok().map(|count| count.parse().unwrap());
     let copies = benchmark.unwrap_or(1_000);

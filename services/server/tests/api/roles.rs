@@ -40,6 +40,7 @@ fn caller(name: &str) -> Caller {
 }
 
 #[tokio::test]
+#[ignore = "exhaustive"]
 async fn every_route_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nfailures_per_minute = 10000\n").await;

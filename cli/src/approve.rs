@@ -50,7 +50,11 @@ impl Ballot {
         }
         ensure!(self.vote == Vote::Approve, "not signed: reject proposals one at a time");
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
-        stdout.text(list.left_out())?;
+        if !list.left_out().is_empty() {
+            let count = counted(list.left_out().lines().count(), "request");
+            stdout
+                .text(&format!("The server left out {count}. The reasons follow your vote.\n\n"))?;
+        }
         self.confirm(list.text(), stdout)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;
         let approved = counted(response.items("approved").len(), "request");

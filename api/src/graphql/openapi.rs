@@ -74,6 +74,12 @@ pub(super) fn union(name: &str, schema: &Value) -> Option<Union> {
     Some(objects.fold(union, |union, (object, _)| union.possible_type(pascal_case(object))))
 }
 
+/// Returns a property's description. That of a nullable reference is inside its `oneOf`.
+pub(super) fn description(property: &Value) -> &str {
+    let mut schemas = std::iter::once(property).chain(items(property, "oneOf"));
+    schemas.find_map(|schema| schema.get("description")?.as_str()).unwrap_or_default()
+}
+
 /// Returns the nullable type of a response or a property.
 pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
     if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {

@@ -249,7 +249,7 @@ fn body_parameters(document: &Value, schema: &Value) -> Vec<Parameter> {
             name: name.clone(),
             place: ParameterLocation::Field,
             kind: not_null_if(is_required, openapi::input(document, property)),
-            description: text(property, "description").to_owned(),
+            description: openapi::description(property).to_owned(),
             is_id: false,
         });
     }

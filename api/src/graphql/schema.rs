@@ -81,7 +81,7 @@ fn property_field(document: &Value, name: &str, schema: &Value, is_always: bool)
         let value = value.map(|value| openapi::value(&own, value));
         FieldFuture::new(async move { value })
     });
-    field.description(text(schema, "description"))
+    field.description(openapi::description(schema))
 }
 
 #[cfg(test)]

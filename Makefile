@@ -39,7 +39,7 @@ SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
 
 # These start with a Python script, or with Cargo.
 .PHONY: toolchain
-docs regenerate test test-exhaustive test-docs test-e2e test-slow test-all attack fuzz packages: toolchain
+docs regenerate test-exhaustive test-docs test-e2e test-slow test-all attack fuzz packages: toolchain
 toolchain:
 	@scripts/install rust build
 
@@ -91,6 +91,7 @@ lint:
 	@scripts/lint
 
 test:
+	@scripts/build tests default_tier
 	@scripts/test
 
 .PHONY: test-exhaustive

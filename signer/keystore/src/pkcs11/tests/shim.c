@@ -21,13 +21,15 @@ static const enum {
   zerononce,
   /* No real device: it overwrites every nonce with the same one. */
   fixednonce,
-  /* No quirk. Debian 12's NSS can't read NSS_LIB_PARAMS, so this passes it to C_Initialize. */
+  /* No quirk, but workarounds for two defects. NSS 3.87 can't read NSS_LIB_PARAMS, so this passes it to C_Initialize.
+   * NSS 3.110 overstates the length of an Ed25519 signature, and then rejects a buffer of that length. */
   nss,
 } device = DEVICE;
 
 static CK_FUNCTION_LIST real, ours;
 /* The nonce that Luna appends. A thread finishes one encryption before it begins the next. */
 static _Thread_local CK_BYTE appended[16];
+static _Thread_local CK_MECHANISM_TYPE signing;
 
 static CK_ATTRIBUTE *find(CK_ATTRIBUTE *template, CK_ULONG count, CK_ATTRIBUTE_TYPE type) {
   for (CK_ULONG i = 0; i < count; i++)
@@ -118,6 +120,17 @@ static CK_RV encrypt(CK_SESSION_HANDLE session, CK_BYTE *data, CK_ULONG length, 
   return CKR_OK;
 }
 
+static CK_RV nss_sign_init(CK_SESSION_HANDLE session, CK_MECHANISM *mechanism, CK_OBJECT_HANDLE key) {
+  signing = mechanism->mechanism;
+  return real.C_SignInit(session, mechanism, key);
+}
+
+static CK_RV nss_sign(CK_SESSION_HANDLE session, CK_BYTE *data, CK_ULONG length, CK_BYTE *output, CK_ULONG *output_length) {
+  CK_RV result = real.C_Sign(session, data, length, output, output_length);
+  if (result == CKR_OK && !output && signing == CKM_EDDSA) *output_length = 64;
+  return result;
+}
+
 CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
   void *module = dlopen(MODULE, RTLD_NOW);
   CK_C_GetFunctionList get = module ? (CK_C_GetFunctionList)dlsym(module, "C_GetFunctionList") : NULL;
@@ -148,6 +161,8 @@ CK_RV get_interface(void *name, void *version, struct interface **result, CK_FLA
   memcpy(&functions, (*result)->functions, sizeof functions);
   functions.version_2.version.minor = 0;
   functions.version_2.C_Initialize = initialize;
+  functions.version_2.C_SignInit = nss_sign_init;
+  functions.version_2.C_Sign = nss_sign;
   *result = &interface;
   return CKR_OK;
 }

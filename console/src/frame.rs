@@ -282,8 +282,19 @@ impl PageContext {
             }),
             behind: self.behind.clone(),
         };
-        Ok(Page { title, navigation: Some(navigation), is_narrow: false, main })
+        let is_test = self.state(is_test_deployment);
+        Ok(Page { title, navigation: Some(navigation), is_narrow: false, is_test, main })
     }
+}
+
+/// Returns `true` if the policy admits only test networks, in which case every page has a banner.
+pub fn is_test_deployment(state: &State) -> bool {
+    let Ok(governance) = state.governance.in_force() else { return false };
+    let admitted = &governance.policy.confirmations;
+    !admitted.is_empty()
+        && !admitted.keys().any(|network| network.may_have_real_funds())
+        // A wallet may be older than the policy.
+        && !state.may_have_real_funds()
 }
 
 struct AsOf {
@@ -302,6 +313,8 @@ pub struct Page {
     /// `None` for users who haven't signed in.
     navigation: Option<Navigation>,
     is_narrow: bool,
+    /// See [`is_test_deployment`].
+    is_test: bool,
     main: Markup,
 }
 
@@ -342,11 +355,12 @@ fn with_tabs(main: Markup, tabs: Vec<Link>) -> Markup {
 }
 
 impl Page {
-    /// Creates a narrow page without navigation, for users who haven't signed in.
-    pub fn outside(title: &str, main: &impl Template) -> Self {
+    /// Creates a narrow page without navigation, for users who haven't signed in. `is_test` is the
+    /// result of [`is_test_deployment`].
+    pub fn outside(title: &str, main: &impl Template, is_test: bool) -> Self {
         let title = title.to_owned();
         let main = markup(main);
-        Self { title, navigation: None, is_narrow: true, main }
+        Self { title, navigation: None, is_narrow: true, is_test, main }
     }
 
     /// Creates a page of the compliance server, whose menu links to `custody_origin` for all other
@@ -356,6 +370,7 @@ impl Page {
         main: &impl Template,
         here: &str,
         custody_origin: &str,
+        is_test: bool,
     ) -> Self {
         let menu = MenuView {
             item: "Compliance",
@@ -368,7 +383,7 @@ impl Page {
         let navigation = Navigation { groups: menu.groups(), user, ..Navigation::default() };
         let title = title.to_owned();
         let main = with_tabs(markup(main), menu.tabs(menu.item, here));
-        Self { title, navigation: Some(navigation), is_narrow: false, main }
+        Self { title, navigation: Some(navigation), is_narrow: false, is_test, main }
     }
 
     /// Limits the content's width to 44 rem, for prose and forms.
@@ -424,7 +439,7 @@ fn is_page(path: &str) -> bool {
 
 /// Middleware that applies [`finish_response`] to page requests, and leaves others untouched.
 pub async fn finish_pages(
-    extract::State(address): extract::State<ServerAddress>,
+    extract::State(Shared { application, address, .. }): extract::State<Shared>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -434,21 +449,27 @@ pub async fn finish_pages(
     let response = next.run(request).await;
     let is_lost = response.status() == StatusCode::NOT_FOUND && !uri.path().starts_with("/api/");
     if is_page(uri.path()) || is_from_browser && is_lost {
-        finish_response(response, &uri, Some(&address)).await
+        let is_test = application.bus().read(is_test_deployment);
+        finish_response(response, &uri, ErrorFrame { address: Some(&address), is_test }).await
     } else {
         response
     }
 }
 
+/// What the frame of an error page depends on.
+#[derive(Clone, Copy, Default)]
+pub struct ErrorFrame<'a> {
+    /// `None` on the compliance server, whose error pages have no menu.
+    pub address: Option<&'a ServerAddress>,
+    /// See [`is_test_deployment`].
+    pub is_test: bool,
+}
+
 /// Adds the security headers to a page, after turning any error response into an error page or a
-/// redirect. `address` is `None` on the compliance server.
-pub async fn finish_response(
-    mut response: Response,
-    uri: &Uri,
-    address: Option<&ServerAddress>,
-) -> Response {
+/// redirect.
+pub async fn finish_response(mut response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Response {
     if response.status().is_client_error() || response.status().is_server_error() {
-        response = error_page(response, uri, address).await;
+        response = error_page(response, uri, frame).await;
     }
     let headers = response.headers_mut();
     // The standalone proof-of-reserves page has its own policy.
@@ -467,7 +488,8 @@ pub async fn finish_response(
 
 /// Turns an error response into a page. Users who haven't signed in are redirected to `/sign-in`,
 /// whose script later returns them to `uri`.
-async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddress>) -> Response {
+async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Response {
+    let ErrorFrame { address, is_test } = frame;
     let status = response.status();
     if status == StatusCode::UNAUTHORIZED {
         let to = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
@@ -516,7 +538,7 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     });
     let title = problem.title.clone();
     let main = markup(&problem);
-    (status, Page { title, navigation, is_narrow: true, main }).into_response()
+    (status, Page { title, navigation, is_narrow: true, is_test, main }).into_response()
 }
 
 #[cfg(test)]
@@ -530,7 +552,7 @@ mod tests {
             detail: "<script>\u{202e}".to_owned(),
             ..ProblemText::default()
         };
-        let page = Page::outside(&problem.title, &problem);
+        let page = Page::outside(&problem.title, &problem, false);
         let page = markup(&page).0;
         assert!(page.contains("&lt;script&gt;\u{fffd}"), "{page}");
         assert!(!page.contains("<b>") && !page.contains('\u{202e}'), "{page}");

@@ -4,12 +4,13 @@
 use std::{collections::BTreeMap, iter, sync::LazyLock};
 
 use askama::Template;
+use axum::extract::State;
 use serde_json::Value;
-use strongroom_api::rest::public_document;
+use strongroom_api::{application::Application, rest::public_document};
 
 use crate::{
     escape::{Markup, markup},
-    frame::Page,
+    frame::{Page, is_test_deployment},
 };
 
 #[derive(Template)]
@@ -76,9 +77,9 @@ struct Prose {
     parts: Vec<(&'static str, &'static str)>,
 }
 
-pub(super) async fn page() -> Page {
+pub(super) async fn page(State(application): State<Application>) -> Page {
     static REFERENCE: LazyLock<Reference> = LazyLock::new(|| reference(public_document()));
-    Page::outside("API reference", &*REFERENCE)
+    Page::outside("API reference", &*REFERENCE, application.bus().read(is_test_deployment))
 }
 
 fn reference(document: &'static Value) -> Reference {

@@ -18,7 +18,10 @@ use strongroom_api::{
 };
 use uuid::Uuid;
 
+use crate::frame::is_test_deployment;
+
 const PAGE: &str = include_str!("../../tools/verify/check_reserves.html");
+const TEST_BANNER: &str = include_str!("../templates/test-banner.html");
 /// The start of the element that holds the proof. In the bare file, its content is `null`.
 const PROOF_ELEMENT: &str = r#"<script type="application/json" id="published">"#;
 
@@ -47,6 +50,9 @@ pub(super) async fn page(
     let mut page = PAGE
         .replace("<script>", &format!("<script nonce=\"{nonce}\">"))
         .replace("<style>", &format!("<style nonce=\"{nonce}\">"));
+    if application.bus().read(is_test_deployment) {
+        page = page.replacen("<main>", &format!("{TEST_BANNER}<main>"), 1);
+    }
     if let Some(proof) = application.published_proof(epoch).await? {
         page = embed(&page, &proof);
     }

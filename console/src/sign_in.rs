@@ -11,7 +11,7 @@ use strongroom_domain::{approval_key::ApprovalKey, governance::Role};
 
 use crate::{
     address,
-    frame::{Page, PageContext},
+    frame::{Page, PageContext, is_test_deployment},
 };
 
 /// The template of the sign-in page.
@@ -26,7 +26,8 @@ pub struct SignIn {
 
 pub(super) async fn sign_in(State(shared): State<Shared>) -> Page {
     let start = address::start(&shared.address);
-    Page::outside("Sign in", &SignIn { start, sso: shared.sign_in.sso_mode() })
+    let is_test = shared.application.bus().read(is_test_deployment);
+    Page::outside("Sign in", &SignIn { start, sso: shared.sign_in.sso_mode() }, is_test)
 }
 
 /// The template of the enrollment page, where an invited user creates their first passkey.
@@ -51,7 +52,8 @@ impl Enroll {
 
 pub(super) async fn enroll(State(shared): State<Shared>) -> Page {
     let start = address::start(&shared.address);
-    Page::outside("Enroll", &Enroll { can_look: true, ..Enroll::new(start) })
+    let is_test = shared.application.bus().read(is_test_deployment);
+    Page::outside("Enroll", &Enroll { can_look: true, ..Enroll::new(start) }, is_test)
 }
 
 #[derive(Template)]

@@ -42,7 +42,7 @@ pub fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
         .method_not_allowed_fallback(rest::system::not_this_method)
         .layer(DefaultBodyLimit::max(limits.max_body_bytes))
         .layer(middleware::from_fn_with_state(limits.request_timeout_s, rest::limits::time))
-        .layer(middleware::from_fn_with_state(shared.address.clone(), crate::finish_pages))
+        .layer(middleware::from_fn_with_state(shared.clone(), crate::finish_pages))
         .layer(middleware::from_fn_with_state(shared.clone(), rest::system::headers))
         .with_state(shared)
 }

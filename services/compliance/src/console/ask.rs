@@ -58,7 +58,8 @@ async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<
 
 fn question_page(site: &Site, question: &Question) -> Page {
     let question = Some(question).filter(|question| question.response.is_none());
-    Page::outside("A transfer to your client", &Ask { institution: &site.name, question })
+    let ask = Ask { institution: &site.name, question };
+    Page::outside("A transfer to your client", &ask, site.is_test())
 }
 
 pub(super) async fn page(

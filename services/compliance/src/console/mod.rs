@@ -35,7 +35,7 @@ use strongroom_api::{
 };
 use strongroom_console::{
     assets,
-    frame::{Page, finish_response},
+    frame::{ErrorFrame, Page, finish_response, is_test_deployment},
     sign_in::{Enroll, SignIn},
 };
 use strongroom_domain::{ErrorCode, Refusal, Timestamp, UserId, governance::Role};
@@ -77,6 +77,10 @@ impl FromRef<Site> for SignInState {
 }
 
 impl Site {
+    fn is_test(&self) -> bool {
+        self.custody.read(is_test_deployment)
+    }
+
     /// Reads or writes personal data on a thread that may block.
     async fn run<T: Send + 'static>(
         &self,
@@ -136,7 +140,7 @@ impl FromRequestParts<Site> for Officer {
 
 impl Officer {
     fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
-        Page::for_compliance(title, main, here, &self.site.server)
+        Page::for_compliance(title, main, here, &self.site.server, self.site.is_test())
     }
 
     /// Sends a request to the custody server, and returns its response.
@@ -180,19 +184,24 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/cases/{id}/files/{document}", get(cases::file))
         .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::respond))
         .route("/sign-in", get(sign_in_page))
-        .route("/enroll", get(|| async { Page::outside("Enroll", &Enroll::new(START)) }))
+        .route("/enroll", get(enrollment_page))
         .route("/static/{name}", get(assets::serve))
         .merge(signing_in)
         .fallback(redirect_to_custody_server)
         .layer(middleware::from_fn_with_state(site.clone(), authenticate))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
-        .layer(middleware::from_fn(finish_pages))
+        .layer(middleware::from_fn_with_state(site.clone(), finish_pages))
         .with_state(site)
 }
 
-async fn sign_in_page(State(state): State<SignInState>) -> Page {
-    Page::outside("Sign in", &SignIn { start: START, sso: state.sign_in.sso_mode() })
+async fn sign_in_page(State(site): State<Site>) -> Page {
+    let sso = site.sign_in_state.sign_in.sso_mode();
+    Page::outside("Sign in", &SignIn { start: START, sso }, site.is_test())
+}
+
+async fn enrollment_page(State(site): State<Site>) -> Page {
+    Page::outside("Enroll", &Enroll::new(START), site.is_test())
 }
 
 /// Redirects unknown paths to the custody server, because pages link to its console with relative
@@ -233,14 +242,15 @@ async fn authenticate(
     Ok(next.run(Request::from_parts(parts, body)).await)
 }
 
-async fn finish_pages(request: Request, next: Next) -> Response {
+async fn finish_pages(State(site): State<Site>, request: Request, next: Next) -> Response {
     let method = request.method().clone();
     let uri = request.uri().clone();
     let response = next.run(request).await;
     // Render errors as HTML only for page loads, because scripts expect JSON.
     let is_page = method == Method::GET && !uri.path().starts_with("/api/");
     let mut response = if is_page || uri.path().starts_with("/ask/") {
-        finish_response(response, &uri, None).await
+        let frame = ErrorFrame { is_test: site.is_test(), ..ErrorFrame::default() };
+        finish_response(response, &uri, frame).await
     } else {
         response
     };

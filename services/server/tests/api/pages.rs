@@ -500,3 +500,24 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     });
     all_pages_say("Shortfall: wallets hold 0.75").await;
 }
+
+#[tokio::test]
+async fn pages_mark_a_test_deployment_until_the_policy_admits_a_mainnet() {
+    let home = ServerHome::new();
+    let assert_banners = async |expected: usize| {
+        let server = home.serve().await;
+        for path in ["/reports", "/sign-in", "/enroll", "/proof-of-reserves", "/wallets/a/b"] {
+            let page = server.raw(path, Some(&home.token("eve"))).await.text();
+            assert_eq!(page.matches("<aside class=\"test-banner\"").count(), expected, "{path}");
+        }
+        server.stop().await;
+    };
+    assert_banners(1).await;
+    home.with_bus(async |bus| {
+        bus.change_policy(|policy| {
+            policy.confirmations.insert(Network::BITCOIN, 6);
+        })
+        .await;
+    });
+    assert_banners(0).await;
+}

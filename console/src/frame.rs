@@ -14,7 +14,7 @@ use axum::{
 use serde::{Deserialize, de::DeserializeOwned};
 use strongroom_api::{
     application::{Application, ReasonPresenter},
-    caller::Caller,
+    caller::{Caller, Credential},
     failure::ApiError,
     names::UserNames,
     rest::{Problem, ServerAddress, Shared, operations::for_route},
@@ -172,6 +172,11 @@ impl PageContext {
         self.institution.as_deref()
     }
 
+    /// Returns `false` if the request has another credential, such as an API token.
+    pub(super) const fn has_session(&self) -> bool {
+        matches!(self.caller.via, Credential::Session { .. } | Credential::Guest)
+    }
+
     pub(super) fn is_officer(&self) -> bool {
         self.caller.roles.contains(&Role::Officer)
     }
@@ -272,7 +277,7 @@ impl PageContext {
             groups: menu.groups(),
             is_live: route.is_some_and(|page| page.is_live),
             has_search: self.address.serves("Custody"),
-            user: self.name(&self.me()),
+            user: FrameUser { name: self.name(&self.me()), has_session: self.has_session() },
             freeze: (self.is_officer() && !self.is_mirror()).then(|| markup(&freeze)),
             freezes_elsewhere: self.is_officer() && self.is_mirror(),
             as_of: Some(AsOf {
@@ -332,13 +337,28 @@ struct Navigation {
     is_live: bool,
     /// Whether this address serves `/search`. The CSP forbids submitting a form to another origin.
     has_search: bool,
-    user: String,
+    user: FrameUser,
     /// The freeze dialog, for security officers.
     freeze: Option<Markup>,
     /// Whether the user is a security officer on a mirror, who gets a link instead of the dialog.
     freezes_elsewhere: bool,
     as_of: Option<AsOf>,
     behind: Option<String>,
+}
+
+/// The user in the top bar.
+#[derive(Default)]
+struct FrameUser {
+    name: String,
+    /// Without a session, the user can neither manage their keys nor sign out.
+    has_session: bool,
+}
+
+impl FrameUser {
+    /// Stands for a signed-in user whose name the page doesn't have.
+    fn unnamed() -> Self {
+        Self { name: "Your keys".to_owned(), has_session: true }
+    }
 }
 
 /// A mirror has only the approval pages, and must not lead approvers to the custody server's.
@@ -379,7 +399,7 @@ impl Page {
             is_offered: &|_| true,
             counts: &[],
         };
-        let user = "Your keys".to_owned();
+        let user = FrameUser::unnamed();
         let navigation = Navigation { groups: menu.groups(), user, ..Navigation::default() };
         let title = title.to_owned();
         let main = with_tabs(markup(main), menu.tabs(menu.item, here));
@@ -446,11 +466,13 @@ pub async fn finish_pages(
     let uri = request.uri().clone();
     let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let is_from_browser = accept.is_some_and(|accept| accept.starts_with("text/html"));
+    let has_token = request.headers().contains_key(header::AUTHORIZATION);
     let response = next.run(request).await;
     let is_lost = response.status() == StatusCode::NOT_FOUND && !uri.path().starts_with("/api/");
     if is_page(uri.path()) || is_from_browser && is_lost {
         let is_test = application.bus().read(is_test_deployment);
-        finish_response(response, &uri, ErrorFrame { address: Some(&address), is_test }).await
+        let frame = ErrorFrame { address: Some(&address), is_test, has_token };
+        finish_response(response, &uri, frame).await
     } else {
         response
     }
@@ -463,6 +485,8 @@ pub struct ErrorFrame<'a> {
     pub address: Option<&'a ServerAddress>,
     /// See [`is_test_deployment`].
     pub is_test: bool,
+    /// Whether the request has an API token, which takes precedence over a session.
+    pub has_token: bool,
 }
 
 /// Adds the security headers to a page, after turning any error response into an error page or a
@@ -489,7 +513,7 @@ pub async fn finish_response(mut response: Response, uri: &Uri, frame: ErrorFram
 /// Turns an error response into a page. Users who haven't signed in are redirected to `/sign-in`,
 /// whose script later returns them to `uri`.
 async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Response {
-    let ErrorFrame { address, is_test } = frame;
+    let ErrorFrame { address, is_test, has_token } = frame;
     let status = response.status();
     if status == StatusCode::UNAUTHORIZED {
         let to = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
@@ -533,7 +557,7 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
         }
         .groups(),
         has_search: address.serves("Custody"),
-        user: "Your keys".to_owned(),
+        user: if has_token { FrameUser::default() } else { FrameUser::unnamed() },
         ..Navigation::default()
     });
     let title = problem.title.clone();

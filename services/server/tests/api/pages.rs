@@ -521,3 +521,21 @@ async fn pages_mark_a_test_deployment_until_the_policy_admits_a_mainnet() {
     });
     assert_banners(0).await;
 }
+
+#[tokio::test]
+async fn a_viewer_with_an_api_token_can_follow_every_link_on_the_dashboards() {
+    let home = ServerHome::new();
+    let viewer = home.token_as(Role::Viewer);
+    let server = home.serve().await;
+    let mut links = BTreeSet::new();
+    for path in ["/", "/security", "/reports", "/compliance", "/wallets/a/b"] {
+        let page = server.raw(path, Some(&viewer)).await.text();
+        assert!(page.contains(">Sign in</a>") && !page.contains("Sign out"), "{page}");
+        let targets = page.split("href=\"/").skip(1).map(|rest| rest.split_once('"').unwrap().0);
+        links.extend(targets.map(|target| format!("/{}", target.replace("&amp;", "&"))));
+    }
+    for link in links {
+        assert_eq!(server.raw(&link, Some(&viewer)).await.status, 200, "{link}");
+    }
+    server.stop().await;
+}

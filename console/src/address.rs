@@ -85,10 +85,13 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
 
 /// Returns the page on which users land after signing in.
 pub(crate) fn start(address: &ServerAddress) -> &'static str {
-    if address.section.is_empty() {
-        return "/";
+    match address.section {
+        "" => "/",
+        "Compliance" => "/reports",
+        section => {
+            PAGES.iter().find(|page| page.section() == section).map_or("/", |page| page.path)
+        }
     }
-    PAGES.iter().find(|page| page.section() == address.section).map_or("/", |page| page.path)
 }
 
 /// Returns `true` if `operation` is available at the address of `section`.
@@ -215,6 +218,7 @@ mod tests {
         assert_eq!(get(&security, "/sign-in"), None);
         assert_eq!(get(&security, "/"), to("/security"));
         assert_eq!(get(&security, "/withdrawals"), to("https://a.example/withdrawals"));
+        assert_eq!(get(&address_of("Compliance"), "/"), to("/reports"));
         // Without per-section addresses, one address serves everything.
         assert_eq!(get(&ServerAddress::only(offers), "/security"), None);
     }

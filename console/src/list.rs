@@ -10,7 +10,7 @@ use strongroom_api::{
     rest::{Problem, encoded, read_query},
 };
 use strongroom_domain::{Asset, Date, Event, Network, Timestamp};
-use strongroom_projections::{Filter, Kind, Page as RowRange, Projection, Row};
+use strongroom_projections::{ENTRIES, Filter, Kind, Page as RowRange, Projection, Row};
 
 use crate::{
     escape::{Markup, markup},
@@ -352,6 +352,19 @@ impl PageContext {
         let range = RowRange::newest(limit);
         let (rows, _next) = self.application.rows(&self.caller, projection, filter, range).await?;
         Ok(rows)
+    }
+
+    /// Returns the time of the log's first entry. If the projections lag or hide it from the user,
+    /// returns the epoch, so that pages don't shorten their periods.
+    pub(super) async fn log_start(&self) -> Result<Timestamp, ApiError> {
+        if self.behind.is_some() {
+            return Ok(Timestamp::EPOCH);
+        }
+        let (filter, range) = (Filter::default(), RowRange::oldest(1));
+        let (rows, _next) = self.application.rows(&self.caller, &ENTRIES, filter, range).await?;
+        let Some(first) = rows.first() else { return Ok(Timestamp::EPOCH) };
+        // The clock may have been set back since.
+        Ok(first.read::<Timestamp>("time")?.min(self.now))
     }
 }
 

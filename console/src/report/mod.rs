@@ -9,7 +9,7 @@ use askama::Template;
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{Date, account::AccountKind};
+use strongroom_domain::{Date, Timestamp, account::AccountKind};
 use strongroom_projections::{AssetHistory, DateRange, Flow, PeriodSummary, SignedAmount};
 
 use self::statement::{Line, Statement};
@@ -31,11 +31,10 @@ struct Parameters {
     format: Option<ExportFormat>,
 }
 
-#[derive(Clone, Copy, Default, Deserialize)]
+#[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Preset {
     LastMonth,
-    #[default]
     LastQuarter,
     QuarterToDate,
 }
@@ -54,6 +53,15 @@ const PRESETS: [(Preset, &str, &str); 3] = [
 ];
 
 impl Preset {
+    /// Returns the period that the report opens on: the last quarter, unless the log began after it.
+    fn initial(today: Date, log_start: Timestamp) -> Self {
+        if log_start < DateRange::last_quarter(today).end() {
+            Self::LastQuarter
+        } else {
+            Self::QuarterToDate
+        }
+    }
+
     fn range(self, today: Date) -> DateRange {
         match self {
             Self::LastMonth => DateRange::last_month(today),
@@ -64,9 +72,9 @@ impl Preset {
 }
 
 impl Parameters {
-    fn range(&self, today: Date) -> Result<DateRange, ApiError> {
+    fn range(&self, today: Date, initial: Preset) -> Result<DateRange, ApiError> {
         let (first, last) = match (self.from, self.to) {
-            (None, None) => return Ok(self.period.unwrap_or_default().range(today)),
+            (None, None) => return Ok(self.period.unwrap_or(initial).range(today)),
             (Some(first), last) => (first, last.unwrap_or(today).min(today)),
             (None, Some(_)) => return Err(ApiError::invalid_field("from", "choose the first day")),
         };
@@ -102,7 +110,8 @@ struct CustodyReport<'a> {
 pub(super) async fn page(context: PageContext) -> Result<Response, Problem> {
     let parameters: Parameters = context.query()?;
     let today = Date::from_timestamp(context.now);
-    let range = parameters.range(today)?;
+    let initial = Preset::initial(today, context.log_start().await?);
+    let range = parameters.range(today, initial)?;
     let summary = context.application.period(range).await?;
     let statements = [AccountKind::Client, AccountKind::House]
         .map(|kind| Statement::new(&context, &summary, kind));
@@ -198,4 +207,17 @@ fn closing_prices(context: &PageContext, summary: &PeriodSummary, last: Date) ->
         Some(format!("{} {price} {}", asset_name(*asset), context.currency))
     });
     prices.collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_opens_on_the_last_quarter_only_if_the_log_had_begun() {
+        let today: Date = "2026-11-22".parse().unwrap();
+        let initial = |log_start: &str| Preset::initial(today, log_start.parse().unwrap());
+        assert!(matches!(initial("2026-09-30T23:59:59.000000Z"), Preset::LastQuarter));
+        assert!(matches!(initial("2026-10-01T00:00:00.000000Z"), Preset::QuarterToDate));
+    }
 }

@@ -63,7 +63,7 @@ async fn last_quarter_has_no_exceptions_from_later_entries() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let both =
-        async { (evaluated("/reports").await, evaluated("/reports?period=quarter_to_date").await) };
+        async { (evaluated("/reports?period=last_quarter").await, evaluated("/reports").await) };
     let (past, current) = tokio::time::timeout(Duration::from_mins(1), both).await.unwrap();
     // The keys have no backups, but they were created in this quarter.
     assert!(past.contains("No exceptions.") && !current.contains("No exceptions."), "{past}");

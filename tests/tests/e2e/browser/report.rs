@@ -38,6 +38,9 @@ fn last_quarters_report_prints_in_three_clicks() {
     browser.click_on("Print or save as PDF");
     browser.await_text("h1", "printed");
     assert!(browser.take_clicks() <= 3);
+    browser.await_text(".segmented [aria-current='page']", "Quarter to date");
+    browser.click_on("Last quarter");
+    browser.await_text(".segmented [aria-current='page']", "Last quarter");
     let today = Date::from_timestamp(strongroom_service::clock::now());
     let from = browser.await_shown("[name='from']").attribute("value");
     assert_eq!(from, Some(DateRange::last_quarter(today).first.to_string()));

@@ -1,6 +1,9 @@
 //! Evidence reports for auditors, using this repository's controls.
 
-use crate::questions::{four_transfers, open_epoch, request};
+use crate::{
+    histories::base_ledger,
+    questions::{four_transfers, open_epoch, request},
+};
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
 use strongroom_chains_testkit::{
@@ -99,6 +102,23 @@ fn a_proof_of_reserves_that_was_not_finished_is_an_exception() {
     ledger.run(Command::AbortReserves(Aborted { epoch: 1, user: SECURITY_OFFICER, reason }));
     let given_up = unfinished_proofs(&ledger, "2026-11-23");
     assert_eq!(given_up[0]["reason"], "given up: the node was behind");
+}
+
+#[test]
+fn an_approver_has_a_year_to_vote() {
+    let silent_approvers = |ledger: &TestLedger, to: &str| {
+        let report = report(ledger, "2026-11-22", to).json().unwrap();
+        let report: Value = serde_json::from_str(&report).unwrap();
+        control(&report, "key-holders-vote")["exceptions_found"].as_array().unwrap().len()
+    };
+    // The same two of the three approvers cast every vote.
+    let mut ledger = base_ledger();
+    ledger.wait(30 * 86_400);
+    let policy = ledger.next_policy();
+    ledger.pass_policy(policy);
+    assert_eq!(silent_approvers(&ledger, "2027-11-21"), 0);
+    assert_eq!(silent_approvers(&ledger, "2027-11-24"), 1);
+    assert_eq!(silent_approvers(&ledger, "2028-01-01"), 3);
 }
 
 #[test]

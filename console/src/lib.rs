@@ -80,6 +80,7 @@ pub mod sign_in;
 pub mod site;
 mod stuck;
 mod suspensions;
+mod time_axis;
 mod trends;
 mod users;
 mod wallets;

@@ -1,18 +1,19 @@
-//! Daily charts as SVG. Scales start at zero, so that a small change looks small.
+//! Charts over time as SVG. Scales start at zero, so that a small change looks small.
 
 use askama::Template;
-use strongroom_domain::{Amount, Date, policy::format_amount};
+use strongroom_domain::{Amount, policy::format_amount};
 
-use crate::{figures::short_day, format::thousandths};
+use crate::format::thousandths;
 
-/// The width of a day and the height of the chart, in the units of the inner `<svg>`.
-const DAY_WIDTH: usize = 10;
+/// The width of an interval and the height of the chart, in the units of the inner `<svg>`.
+const INTERVAL_WIDTH: usize = 10;
 const HEIGHT: u128 = 1000;
 const MIDDLE: u128 = HEIGHT / 2;
 
-/// One day of a chart with two series.
-pub(super) struct PlotDay {
-    pub(super) day: Date,
+/// One interval of a chart with two series.
+pub(super) struct PlotInterval {
+    /// Its name on the axis.
+    pub(super) label: String,
     /// `None` leaves a gap, because an unknown value must not look like zero.
     pub(super) values: Option<[Amount; 2]>,
     /// The tooltip.
@@ -27,7 +28,7 @@ pub(super) struct Plot {
     gridlines: Vec<Gridline>,
     /// Each path's class and data.
     paths: Vec<(&'static str, String)>,
-    days: Vec<PlotDay>,
+    intervals: Vec<PlotInterval>,
 }
 
 struct Gridline {
@@ -46,9 +47,10 @@ struct Tick {
 
 impl Plot {
     /// Draws the second series stacked on the first. Values have `decimals` decimal places.
-    pub(super) fn stacked(description: String, days: Vec<PlotDay>, decimals: u8) -> Self {
+    pub(super) fn stacked(description: String, intervals: Vec<PlotInterval>, decimals: u8) -> Self {
         let stacked = |[lower, upper]: [Amount; 2]| [lower, lower.saturating_add(upper)];
-        let highest = days.iter().filter_map(|day| day.values).flat_map(stacked).max();
+        let highest =
+            intervals.iter().filter_map(|interval| interval.values).flat_map(stacked).max();
         let highest = highest.unwrap_or_default().units();
         let step = round_up(highest.div_ceil(4));
         let steps = highest.div_ceil(step).max(1);
@@ -58,12 +60,13 @@ impl Plot {
             let value = Amount::new(step.saturating_mul(line));
             Gridline { y: percent(y(value)), label: compact(value, decimals) }
         });
-        let heights = days.iter().map(|day| day.values.map(|values| stacked(values).map(y)));
+        let heights =
+            intervals.iter().map(|interval| interval.values.map(|values| stacked(values).map(y)));
         let heights: Vec<_> = heights.enumerate().collect();
         let mut paths = Vec::new();
         for run in heights.split(|(_, heights)| heights.is_none()) {
             let (Some((first, _)), Some((last, _))) = (run.first(), run.last()) else { continue };
-            let (left, right) = (first * DAY_WIDTH, (last + 1) * DAY_WIDTH);
+            let (left, right) = (first * INTERVAL_WIDTH, (last + 1) * INTERVAL_WIDTH);
             let lower = outline(run.iter().filter_map(|(_, y)| y.map(|[y, _]| y)), left);
             let upper = outline(run.iter().filter_map(|(_, y)| y.map(|[_, y]| y)), left);
             let forward = |points: &[String]| points.join("L");
@@ -75,12 +78,16 @@ impl Plot {
                 ("line-1", format!("M{}", forward(&lower))),
             ]);
         }
-        Self { description, gridlines: gridlines.collect(), paths, days }
+        Self { description, gridlines: gridlines.collect(), paths, intervals }
     }
 
     /// Draws the first series as bars above zero and the second below, and marks their net.
-    pub(super) fn diverging(description: String, days: Vec<PlotDay>, decimals: u8) -> Self {
-        let highest = days.iter().filter_map(|day| day.values).flatten().max();
+    pub(super) fn diverging(
+        description: String,
+        intervals: Vec<PlotInterval>,
+        decimals: u8,
+    ) -> Self {
+        let highest = intervals.iter().filter_map(|interval| interval.values).flatten().max();
         let step = Amount::new(round_up(highest.unwrap_or_default().units().div_ceil(2)));
         let top = step.saturating_add(step);
         let length = |value| thousandths(value, top) / 2;
@@ -91,12 +98,12 @@ impl Plot {
         });
         let mut paths =
             [("bar-1", String::new()), ("bar-3", String::new()), ("net", String::new())];
-        for (index, day) in days.iter().enumerate() {
-            let Some(values) = day.values.filter(|values| *values != [Amount::ZERO; 2]) else {
+        for (index, interval) in intervals.iter().enumerate() {
+            let Some(values) = interval.values.filter(|values| *values != [Amount::ZERO; 2]) else {
                 continue;
             };
             let [up, down] = values.map(length);
-            let x = index * DAY_WIDTH + 1;
+            let x = index * INTERVAL_WIDTH + 1;
             let marks = [
                 format!("M{x} {MIDDLE}v-{up}h8v{up}z"),
                 format!("M{x} {MIDDLE}v{down}h8v-{down}z"),
@@ -106,29 +113,33 @@ impl Plot {
                 path.push_str(&mark);
             }
         }
-        Self { description, gridlines: gridlines.collect(), paths: paths.into(), days }
+        Self { description, gridlines: gridlines.collect(), paths: paths.into(), intervals }
     }
 
-    /// Labels about five days, counting back from the last.
+    /// Labels about five intervals, counting back from the last.
     fn ticks(&self) -> Vec<Tick> {
-        let count = self.days.len();
-        let days = self.days.iter().enumerate().rev().step_by(count.div_ceil(5).max(1));
-        let tick = |(number, (index, day)): (usize, (usize, &PlotDay))| Tick {
+        let count = self.intervals.len();
+        // A date with a time would stick out to the right of the chart.
+        let is_wide = self.intervals.last().is_some_and(|last| last.label.len() > "12:00:00".len());
+        let margin = if is_wide { count / 12 } else { 0 };
+        let intervals =
+            self.intervals.iter().enumerate().rev().skip(margin).step_by(count.div_ceil(5).max(1));
+        let tick = |(number, (index, interval)): (usize, (usize, &PlotInterval))| Tick {
             x: percent(((2 * index + 1) * 500 / count) as u128),
-            label: short_day(day.day),
+            label: interval.label.clone(),
             is_minor: number % 2 == 1,
         };
-        days.enumerate().map(tick).collect()
+        intervals.enumerate().map(tick).collect()
     }
 }
 
-/// Returns the points of a line through consecutive days, extended to the outer edges of the first
-/// and the last, so that a single day is visible too.
+/// Returns the points of a line through consecutive intervals, extended to the outer edges of the
+/// first and the last, so that a single interval is visible too.
 fn outline(heights: impl Iterator<Item = u128>, left: usize) -> Vec<String> {
     let heights: Vec<_> = heights.collect();
-    let centers = (left + DAY_WIDTH / 2..).step_by(DAY_WIDTH).zip(&heights);
+    let centers = (left + INTERVAL_WIDTH / 2..).step_by(INTERVAL_WIDTH).zip(&heights);
     let start = heights.first().map(|y| (left, y));
-    let end = heights.last().map(|y| (left + heights.len() * DAY_WIDTH, y));
+    let end = heights.last().map(|y| (left + heights.len() * INTERVAL_WIDTH, y));
     start.into_iter().chain(centers).chain(end).map(|(x, y)| format!("{x} {y}")).collect()
 }
 
@@ -160,14 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_without_a_value_leaves_a_gap() {
-        let day = |value: Option<u128>| PlotDay {
-            day: "2026-11-26".parse().unwrap(),
+    fn an_interval_without_a_value_leaves_a_gap() {
+        let interval = |value: Option<u128>| PlotInterval {
+            label: String::new(),
             values: value.map(|value| [Amount::new(value), Amount::ZERO]),
             title: String::new(),
         };
-        let days = [Some(200_000), None, Some(400_000)].map(day).into();
-        let plot = Plot::stacked(String::new(), days, 2);
+        let intervals = [Some(200_000), None, Some(400_000)].map(interval).into();
+        let plot = Plot::stacked(String::new(), intervals, 2);
         let lines = plot.paths.iter().filter(|(class, _)| *class == "line-1");
         let lines: Vec<_> = lines.map(|(_, path)| path).collect();
         assert_eq!(lines, ["M0 500L5 500L10 500", "M20 0L25 0L30 0"]);

@@ -3,15 +3,16 @@
 use askama::Template;
 use serde::Deserialize;
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{Asset, Date, account::AccountKind};
-use strongroom_projections::{AssetHistory, DateRange, Flow, SignedAmount, ValuedAmount};
+use strongroom_domain::{Asset, Date, Timestamp, account::AccountKind};
+use strongroom_projections::{AssetHistory, DateRange, Flow, IntradayHistory, SignedAmount};
 
 use crate::{
     escape::{Markup, markup},
-    figures::{NO_PRICE, short_day, sign, whole_value},
-    format::{asset_name, rounded_amount_text},
+    figures::{NO_PRICE, sign, whole_value},
+    format::{asset_name, duration, rounded_amount_text},
     frame::PageContext,
-    plot::{Plot, PlotDay},
+    plot::{Plot, PlotInterval},
+    time_axis::TimeAxis,
 };
 
 /// The numbers of days that users can choose.
@@ -44,7 +45,10 @@ struct Chart {
 struct Series<'a> {
     context: &'a PageContext,
     range: DateRange,
-    histories: Vec<&'a AssetHistory>,
+    axis: TimeAxis,
+    /// `None` if the axis is daily.
+    intraday: Option<IntradayHistory>,
+    histories: Vec<(&'a Asset, &'a AssetHistory)>,
     /// If no asset has a price, the one whose amounts are charted instead of values.
     only: Option<Asset>,
 }
@@ -53,23 +57,30 @@ struct Series<'a> {
 pub(super) async fn trends(context: &PageContext) -> Result<Option<Markup>, ApiError> {
     let chosen = context.query::<Parameters>()?.days.filter(|days| WINDOWS.contains(days));
     let days = chosen.unwrap_or(DEFAULT_WINDOW);
-    let today = Date::from_timestamp(context.now);
-    let range = DateRange { first: today.minus(days - 1), last: today };
+    let axis = TimeAxis::new(context.log_start().await?, context.now, days);
+    let [first, last] = [axis.first(), context.now].map(Date::from_timestamp);
+    let range = DateRange { first, last };
+    let intraday = if axis.is_daily() {
+        None
+    } else {
+        context.application.intraday(move |time| axis.interval_start(time)).await?
+    };
+    let axis = if intraday.is_some() { axis } else { axis.daily() };
     let summary = context.application.period(range).await?;
     let Some((first_asset, first_history)) = summary.assets.first_key_value() else {
         return Ok(None);
     };
-    let histories: Vec<_> = summary.assets.values().filter(|history| history.is_priced()).collect();
-    let (series, scope) = if histories.is_empty() {
-        let only = Some(*first_asset);
+    let priced: Vec<_> = summary.assets.iter().filter(|(_, history)| history.is_priced()).collect();
+    let (histories, only, scope) = if priced.is_empty() {
         let scope =
             format!("No asset has a price, so the charts show only {}.", asset_name(*first_asset));
-        (Series { context, range, histories: vec![first_history], only }, scope)
+        (vec![(first_asset, first_history)], Some(*first_asset), scope)
     } else {
-        let is_partial = histories.len() < summary.assets.len();
+        let is_partial = priced.len() < summary.assets.len();
         let scope = if is_partial { "The charts exclude assets without a price." } else { "" };
-        (Series { context, range, histories, only: None }, scope.to_owned())
+        (priced, None, scope.to_owned())
     };
+    let series = Series { context, range, axis, intraday, histories, only };
     Ok(Some(markup(&Trends {
         windows: WINDOWS.map(|window| (window, window == days)),
         custody: series.custody(),
@@ -79,10 +90,39 @@ pub(super) async fn trends(context: &PageContext) -> Result<Option<Markup>, ApiE
 }
 
 impl Series<'_> {
-    /// Sums over the assets. Returns `None` if one of them lacks a price.
-    fn sum(&self, read: impl Fn(&AssetHistory) -> ValuedAmount) -> Option<SignedAmount> {
-        let parts = self.histories.iter().map(|history| read(history));
-        parts.map(|part| if self.only.is_some() { Some(part.amount) } else { part.value }).sum()
+    /// Sums two amounts over the assets, at a day's prices. Returns `None` if one is missing.
+    fn sum(
+        &self,
+        day: Date,
+        read: impl Fn(Asset, &AssetHistory) -> [SignedAmount; 2],
+    ) -> Option<[SignedAmount; 2]> {
+        self.histories.iter().try_fold(
+            [SignedAmount::ZERO; 2],
+            |[first, second], &(asset, history)| {
+                let [to_first, to_second] = read(*asset, history).map(|amount| {
+                    if self.only.is_some() {
+                        Some(amount)
+                    } else {
+                        history.valued(amount, day).value
+                    }
+                });
+                Some([first + to_first?, second + to_second?])
+            },
+        )
+    }
+
+    /// Returns client assets and own funds at the end of a day.
+    fn daily_balances(&self, day: Date) -> Option<[SignedAmount; 2]> {
+        let kinds = [AccountKind::Client, AccountKind::House];
+        self.sum(day, |_, history| kinds.map(|kind| history.balance(kind, day).amount))
+    }
+
+    /// Returns a day's client deposits and withdrawals.
+    fn daily_flows(&self, day: Date) -> Option<[SignedAmount; 2]> {
+        self.sum(day, |_, history| {
+            let net = |flow| history.flow(AccountKind::Client, flow, day).amount;
+            [net(Flow::Deposits), SignedAmount::ZERO - net(Flow::Withdrawals)]
+        })
     }
 
     fn decimals(&self) -> u8 {
@@ -97,31 +137,35 @@ impl Series<'_> {
         format!("{}{amount}", sign(quantity, is_change))
     }
 
-    fn days(
+    /// Reads the values of each interval, with the function that fits the axis.
+    fn intervals(
         &self,
         names: [&str; 2],
-        read: impl Fn(Date) -> Option<[SignedAmount; 2]>,
-    ) -> Vec<PlotDay> {
-        let plot_day = |day| {
-            let values = read(day);
+        by_day: impl Fn(&Self, Date) -> Option<[SignedAmount; 2]>,
+        within_day: impl Fn(&IntradayHistory, Asset, Timestamp) -> [SignedAmount; 2],
+    ) -> Vec<PlotInterval> {
+        let interval = |start: Timestamp| {
+            let day = Date::from_timestamp(start);
+            let values = match &self.intraday {
+                Some(intraday) => self.sum(day, |asset, _| within_day(intraday, asset, start)),
+                None => by_day(self, day),
+            };
             let parts = values.map(|values| {
                 let parts = names.iter().zip(values);
                 let parts =
                     parts.map(|(name, value)| format!("{name} {}", self.text(value, false)));
                 parts.collect::<Vec<_>>().join(", ")
             });
-            let title = format!("{}: {}", short_day(day), parts.as_deref().unwrap_or(NO_PRICE));
-            PlotDay { day, values: values.map(|values| values.map(SignedAmount::magnitude)), title }
+            let label = self.axis.label(start);
+            let title = format!("{label}: {}", parts.as_deref().unwrap_or(NO_PRICE));
+            let values = values.map(|values| values.map(SignedAmount::magnitude));
+            PlotInterval { label, values, title }
         };
-        self.range.days().map(plot_day).collect()
+        self.axis.starts().map(interval).collect()
     }
 
     fn custody(&self) -> Chart {
-        let balances = |day| {
-            let balance = |kind| self.sum(|history| history.balance(kind, day));
-            Some([balance(AccountKind::Client)?, balance(AccountKind::House)?])
-        };
-        let total = |day| balances(day).map(|[clients, house]| clients + house);
+        let total = |day| self.daily_balances(day).map(|[clients, house]| clients + house);
         let closing = total(self.range.last);
         let metric = closing.map_or_else(|| NO_PRICE.to_owned(), |total| self.text(total, false));
         let change = closing.zip(total(self.range.first.minus(1)));
@@ -130,22 +174,21 @@ impl Series<'_> {
             format!(
                 "{} since {}{basis}",
                 self.text(closing - opening, true),
-                short_day(self.range.first)
+                self.axis.label(self.axis.first())
             )
         });
-        let days = self.days(["client assets", "own funds"], balances);
-        let description = format!("Daily assets under custody. Today: {metric}");
-        Chart { metric, note, plot: markup(&Plot::stacked(description, days, self.decimals())) }
+        let names = ["client assets", "own funds"];
+        let intervals = self.intervals(names, Self::daily_balances, IntradayHistory::balances);
+        let description = format!("Assets under custody over time. Now: {metric}");
+        let plot = markup(&Plot::stacked(description, intervals, self.decimals()));
+        Chart { metric, note, plot }
     }
 
     fn flows(&self) -> Chart {
-        let flows = |day| {
-            let flow = |flow| self.sum(|history| history.flow(AccountKind::Client, flow, day));
-            Some([flow(Flow::Deposits)?, SignedAmount::ZERO - flow(Flow::Withdrawals)?])
-        };
         let totals =
             self.range.days().try_fold([SignedAmount::ZERO; 2], |[inflow, outflow], day| {
-                flows(day).map(|[deposits, withdrawals]| [inflow + deposits, outflow + withdrawals])
+                let [deposits, withdrawals] = self.daily_flows(day)?;
+                Some([inflow + deposits, outflow + withdrawals])
             });
         let (metric, note) = match totals {
             Some([inflow, outflow]) => (
@@ -154,8 +197,11 @@ impl Series<'_> {
             ),
             None => (NO_PRICE.to_owned(), "for some of the days".to_owned()),
         };
-        let days = self.days(["deposits", "withdrawals"], flows);
-        let description = format!("Daily client deposits and withdrawals. Net: {metric}");
-        Chart { metric, note, plot: markup(&Plot::diverging(description, days, self.decimals())) }
+        let names = ["deposits", "withdrawals"];
+        let intervals = self.intervals(names, Self::daily_flows, IntradayHistory::client_flows);
+        let length = duration(self.axis.interval_s);
+        let description = format!("Client deposits and withdrawals per {length}. Net: {metric}");
+        let plot = markup(&Plot::diverging(description, intervals, self.decimals()));
+        Chart { metric, note, plot }
     }
 }

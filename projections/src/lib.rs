@@ -70,8 +70,8 @@ pub use column::{Column, Kind, Lookup};
 pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
 pub use objects::*;
 pub use period::{
-    AssetHistory, DateRange, PeriodSummary, PolicyVersion, RollForward, SignedAmount,
-    ValuationBasis, ValuedAmount,
+    AssetHistory, DateRange, IntradayHistory, PeriodSummary, PolicyVersion, RollForward,
+    SignedAmount, ValuationBasis, ValuedAmount,
 };
 pub use projection::{LoggedEvent, Owner, Projection, Rows};
 pub use projections::*;

@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
-use strongroom_domain::{AccountId, ClientId, TransferId};
+use strongroom_domain::{AccountId, ClientId, Timestamp, TransferId};
 use strongroom_projections::{
-    DateRange, ENTRIES, Filter, Kind, Page, PeriodSummary, Projection, QueryError, Row, RowPage,
-    TRANSFERS, ValuationBasis, View,
+    DateRange, ENTRIES, Filter, IntradayHistory, Kind, Page, PeriodSummary, Projection, QueryError,
+    Row, RowPage, TRANSFERS, ValuationBasis, View,
 };
 
 use super::{
@@ -234,6 +234,14 @@ impl Application {
             ValuationBasis { currency, tokens: state.tokens(), now }
         });
         self.read(move |view| view.period(range, &basis)).await
+    }
+
+    /// Like [`Self::period`], for intervals shorter than a day. See [`View::intraday`].
+    pub async fn intraday(
+        &self,
+        interval_start: impl Fn(Timestamp) -> Timestamp + Send + 'static,
+    ) -> Result<Option<IntradayHistory>, ApiError> {
+        self.read(move |view| view.intraday(interval_start)).await
     }
 }
 

@@ -35,31 +35,37 @@ pub(super) struct Tile {
 /// The rejected credentials of the last 24 hours.
 pub(super) struct Failures {
     pub(super) total: u64,
-    /// The count of each hour, oldest first.
-    hours: [u64; HOURS],
+    /// The count of each hour since the log began, oldest first. The authentication log groups
+    /// repeated events by hour, so the chart can't have shorter intervals.
+    pub(super) hours: Vec<u64>,
     /// The addresses with the most failures.
     pub(super) sources: Vec<(IpAddr, u64)>,
 }
 
-/// A bar of the chart. Its position and height are percentages.
+/// A bar of the chart. Its position and size are percentages.
 pub(super) struct Bar {
     pub(super) x: String,
     pub(super) y: u64,
+    pub(super) width: String,
     pub(super) height: u64,
 }
 
 impl Failures {
     pub(super) fn peak(&self) -> u64 {
-        self.hours.into_iter().max().unwrap_or_default()
+        self.hours.iter().copied().max().unwrap_or_default()
     }
 
     pub(super) fn bars(&self) -> Vec<Bar> {
-        let bar = |(hour, count): (u32, u64)| {
-            let height = count.saturating_mul(100).div_ceil(self.peak());
-            let x = Amount::new(u128::from(hour) * 10_000 / 24).with_decimals(2);
-            Bar { x, y: 100_u64.saturating_sub(height), height }
+        // Converts hundredths of an hour to a percentage of the chart's width.
+        let percent = |hundredths: usize| {
+            Amount::new((hundredths * 100 / self.hours.len()) as u128).with_decimals(2)
         };
-        (0..).zip(self.hours).filter(|(_, count)| *count > 0).map(bar).collect()
+        let bar = |(hour, count): (usize, u64)| {
+            let height = count.saturating_mul(100).div_ceil(self.peak());
+            let y = 100_u64.saturating_sub(height);
+            Bar { x: percent(hour * 100 + 10), y, width: percent(80), height }
+        };
+        self.hours.iter().copied().enumerate().filter(|(_, count)| *count > 0).map(bar).collect()
     }
 }
 
@@ -70,7 +76,8 @@ pub(super) async fn failures(context: &PageContext) -> Result<Option<Failures>, 
     }
     let today = Date::from_timestamp(context.now);
     let events = context.application.authentication_log()?.between(today.minus(1), today).await?;
-    let mut hours = [0_u64; HOURS];
+    let log_age_h = seconds_between(context.log_start().await?, context.now) / 3_600;
+    let mut hours = vec![0_u64; usize::try_from(log_age_h + 1).unwrap_or(HOURS).min(HOURS)];
     let mut sources = BTreeMap::<IpAddr, u64>::new();
     for event in events.iter().filter(|event| event.kind.is_failure()) {
         let age = seconds_between(event.time, context.now).div_euclid(3_600);

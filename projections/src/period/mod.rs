@@ -1,14 +1,17 @@
 //! Reads what happened in a range of days, for the custody report and the overview's trends.
 //!
 //! The queries use only daily totals and index lookups, so their cost depends on the number of days
-//! and assets, and not on the number of transactions.
+//! and assets, and not on the number of transactions. Only [`View::intraday`] reads postings, up to
+//! a limit.
 
 mod dates;
 mod history;
+mod intraday;
 mod signed_amount;
 
 pub use dates::DateRange;
 pub use history::{AssetHistory, RollForward, ValuedAmount};
+pub use intraday::IntradayHistory;
 pub use signed_amount::SignedAmount;
 
 use crate::{Flow, QueryError, View, totals::parse};

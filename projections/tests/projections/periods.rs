@@ -2,7 +2,7 @@
 
 use crate::{
     histories::{base_ledger, try_choice},
-    questions::read_model,
+    questions::{four_transfers, read_model},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains_testkit::{
@@ -171,4 +171,24 @@ async fn flows_are_valued_at_closing_prices_and_a_stale_price_is_unknown() {
     assert_eq!(history.price(eve.plus(2)), Some(Amount::new(12_000)));
     let report = history.roll_forward(AccountKind::Client);
     assert_eq!((report.closing.value, report.price_change()), (None, None));
+}
+
+#[tokio::test]
+async fn intervals_within_a_day_add_up_to_its_totals() {
+    let mut ledger = four_transfers();
+    let earlier = ledger.now;
+    ledger.wait(60);
+    move_to_house(&mut ledger, 400_000);
+    let (later, day) = (ledger.now, today(&ledger));
+    let (projections, _directory) = read_model(&ledger).await;
+    let interval_start = |time: Timestamp| if time <= earlier { earlier } else { later };
+    let intraday = projections.view(|view| view.intraday(interval_start)).unwrap().unwrap();
+
+    let asset = LTC.network.native_asset();
+    assert_eq!(intraday.client_flows(asset, earlier), [1_000_000, 100_000].map(signed));
+    assert_eq!(intraday.balances(asset, earlier), [899_300, 0].map(signed));
+    assert_eq!(intraday.client_flows(asset, later), [SignedAmount::ZERO; 2]);
+    let daily = &summary(&projections, day, day, later).assets[&asset];
+    let closing = [AccountKind::Client, AccountKind::House].map(|kind| daily.balance(kind, day));
+    assert_eq!(intraday.balances(asset, later), closing.map(|balance| balance.amount));
 }

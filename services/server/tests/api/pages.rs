@@ -105,6 +105,9 @@ fn add_withdrawals(projections: &Path, copies: u32) {
     db.execute_batch("PRAGMA cache_size = -500000; PRAGMA synchronous = OFF").unwrap();
     // Timestamps are monotonic, so the original must be older than its copies.
     db.execute_batch("UPDATE transfers SET requested_at = '2023-01-01T00:00:00.000000Z'").unwrap();
+    // Charts start at the first entry.
+    db.execute_batch("UPDATE entries SET time = '2023-01-01T00:00:00.000000Z' WHERE position = 1")
+        .unwrap();
     let row = ("row", "1000000 + n");
     let position = ("position", "1000000 + n");
     let id = "printf('00000000-0000-4000-8000-%012d', n)";

@@ -129,6 +129,8 @@ pub(crate) fn condition(signer: &Value) -> String {
         "its build isn't admitted".to_owned()
     } else if signer.is("offline") {
         "air-gapped".to_owned()
+    } else if signer.is("halted") && signer.at("state") == "active" {
+        "halted".to_owned()
     } else if let Some(unusable) = signer.items("unusable").first() {
         format!(
             "can't use key {}{}",
@@ -156,4 +158,22 @@ fn read_enrollment(path: &Path) -> Result<Value> {
         "label": field("name")?,
         "running": fields.get("running"),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An unreachable signer may not have received the halt.
+    #[test]
+    fn only_a_signer_that_responds_is_shown_as_halted() {
+        for (state, halted, expected) in [
+            ("active", false, "active"),
+            ("active", true, "halted"),
+            ("unreachable", true, "unreachable"),
+        ] {
+            let signer = json!({ "admitted": true, "state": state, "halted": halted });
+            assert_eq!(condition(&signer), expected);
+        }
+    }
 }

@@ -136,9 +136,15 @@ impl Status {
         }
         if self.signers.is_some() {
             let total = self.signers_in_service().count();
-            let fine = self.signers_in_service().filter(|signer| condition(signer) == "active");
-            let fine = fine.count();
-            line("Signers", fine == total, format!("{fine} of {total} are active"))?;
+            let count = |state: &str| {
+                self.signers_in_service().filter(|signer| condition(signer) == state).count()
+            };
+            let fine = count("active");
+            let text = match count("halted") {
+                0 => format!("{fine} of {total} are active"),
+                halted => format!("{halted} of {total} are halted, {fine} active"),
+            };
+            line("Signers", fine == total, text)?;
         }
         if let Some(checkpoint) = &self.checkpoint {
             let trouble = checkpoint.text("trouble.message");

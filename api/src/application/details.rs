@@ -91,7 +91,7 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
     (&ADDRESSES, &[FULL_PATH, INVOICE, INVOICE_EXPIRES_AT]),
     (&KEYS, &[KEY_STATE_REASON, NOT_BACKED_UP]),
     (&KEY_BACKUPS, &[DRILL_DUE_AT, DRILL_OVERDUE]),
-    (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND]),
+    (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND, HALTED]),
     (&RESERVES, &[RESERVES_STATE_REASON, UNPROVEN_WALLETS]),
     (&PROPOSALS, &[LAPSED_VOTERS]),
 ];
@@ -250,6 +250,22 @@ const ENTRIES_BEHIND: ComputedField = ComputedField {
             .and_then(|custody| custody.signers.positions().get(&signer).copied());
         let head = application.bus().log().head().position.get();
         Ok(json!(verified.map(|position| head.saturating_sub(position))))
+    },
+};
+
+const HALTED: ComputedField = ComputedField {
+    column: Column::boolean(
+        "halted",
+        "Whether the log has an emergency halt in force, or the signer reports one. A signer that \
+         the server doesn't reach may not have received it.",
+    ),
+    read: |application, _, row| {
+        let signer: SignerId = row.read("signer")?;
+        let is_recorded = application.bus().read(|state| state.freezes.halts().next().is_some());
+        let is_reported = application
+            .custody()
+            .is_ok_and(|custody| custody.signers.unrecorded_halts().contains_key(&signer));
+        Ok((is_recorded || is_reported).into())
     },
 };
 

@@ -264,6 +264,7 @@ fn signer_state(row: &Row) -> (Markup, &str) {
         (false, _) => (Tone::Stopped, "Quarantined", cells::reason(row, "quarantined_reason")),
         (true, _) if row.get("offline") == true => (Tone::Paid, "Visited by custodians", ""),
         (true, None) => (Tone::Held, "Offline", cells::reason(row, "reason")),
+        (true, Some(_)) if row.get("halted") == true => (Tone::Stopped, "Halted", ""),
         (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),
         (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),
         (true, Some(0)) => (Tone::Paid, "Ready", ""),

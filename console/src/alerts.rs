@@ -87,6 +87,11 @@ fn headline(alert: &Alert) -> String {
     capitalized(&alert.unverified.reason.message)
 }
 
+/// Returns `true` for an alert to security officers, unless it is about a routine task.
+fn is_urgent(alert: &Alert) -> bool {
+    alert.role == "officer" && alert.unverified.reason.code != "reserves_ready_to_seal"
+}
+
 /// Names an alert's background job and the item that is waiting.
 fn subject(context: &PageContext, alert: &Alert) -> String {
     let name = |id| {

@@ -1,5 +1,6 @@
 //! Alerts: problems that only a human can resolve.
 
+use strongroom_commands::{emergencies::Emergencies, worker::Job as _};
 use strongroom_domain::{SignerId, labels::LabelTarget};
 use strongroom_webhooks::alerts::Alert;
 
@@ -12,7 +13,7 @@ pub(super) fn operations() -> Vec<Operation> {
         get("read_alerts", "/api/v1/alerts", |application, call| async move {
             Ok(application.alerts(&application.presenter(&call.caller).await))
         })
-        .says("Lists the open alerts, oldest first.", "")
+        .says("Lists the open alerts: halts and suspensions, then the others, oldest first.", "")
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/security", "/security/events.csv"])
@@ -21,9 +22,11 @@ pub(super) fn operations() -> Vec<Operation> {
 }
 
 impl Application {
-    /// Returns all open alerts, oldest first.
+    /// Returns all open alerts: halts and suspensions, then the others, oldest first.
     pub fn alerts(&self, presenter: &ReasonPresenter) -> Vec<views::Alert> {
-        let alerts = self.0.parts.alerts.list().into_iter().map(|alert| {
+        let mut alerts = self.0.parts.alerts.list();
+        alerts.sort_by_key(|alert| alert.job != Emergencies::NAME);
+        let alerts = alerts.into_iter().map(|alert| {
             // A subject can name several signers, a signer with a key, or a signer as a witness.
             let words = alert.subject.split([' ', ',', '/']);
             let labels: Vec<_> =

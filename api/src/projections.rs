@@ -100,7 +100,8 @@ static SEARCH: Column = Column::text(
     "q",
     "Example",
     "Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its \
-     last 8 characters, or an address. One or two characters match only the beginning of a name.",
+     last 8 characters, an address, or a transaction's txid. One or two characters match \
+     only the beginning of a name.",
 );
 
 static DAYS: [Column; 2] = [

@@ -29,6 +29,8 @@ pub(crate) struct Resource {
 const LABEL: &str = "label";
 const FORMER_LABELS: &str = "former_labels";
 const EXTERNAL_ID: &str = "external_id";
+/// No network has shorter txids.
+const MIN_TXID_LENGTH: usize = 64;
 
 pub(crate) const ACCOUNT: Resource =
     Resource::new("account", "/accounts", "id", &[LABEL, FORMER_LABELS]);
@@ -86,8 +88,15 @@ impl Session {
         if let Some(id) = self.find_by_external_uuid(resource, reference) {
             return Ok(id);
         }
-        let objects = self.search(resource, reference)?;
-        reference.resolve(resource.noun, resource.candidates(&objects)?).map_err(|error| {
+        let mut objects = self.search(resource, reference)?;
+        let mut candidates = resource.candidates(&objects)?;
+        if resource.noun == TRANSACTION.noun && reference.as_str().len() >= MIN_TXID_LENGTH {
+            for transaction in self.transactions_with_txid(reference.as_str())? {
+                candidates.push((transaction.parse("id")?, Some(reference.to_string())));
+                objects.push(transaction);
+            }
+        }
+        reference.resolve(resource.noun, candidates).map_err(|error| {
             let LookupError::Ambiguous { ids, .. } = &error else {
                 return with_advice(&error, resource.noun);
             };
@@ -102,6 +111,24 @@ impl Session {
                 lines.collect::<Vec<_>>().concat()
             )
         })
+    }
+
+    /// Returns the transactions that have an attempt with this txid. A batch shares its txids with
+    /// its members.
+    fn transactions_with_txid(&self, txid: &str) -> Result<Vec<Value>> {
+        let bare = txid.trim_start_matches("0x");
+        let has_txid = |object: &Value| object.text("txid").eq_ignore_ascii_case(bare);
+        let mut found = Vec::new();
+        // The search also matches parts of labels and external IDs, which other users choose.
+        for transaction in self.all_rows(TRANSACTION.path, &[("q", Some(txid.to_owned()))])? {
+            let details =
+                format!("{}/{}/details", TRANSACTION.path, transaction.parse::<Uuid>("id")?);
+            if has_txid(&transaction) || self.get(&details)?.items("attempts").iter().any(has_txid)
+            {
+                found.push(transaction);
+            }
+        }
+        Ok(found)
     }
 
     /// Many external IDs are UUIDs themselves. Such a reference counts as one only if no object has

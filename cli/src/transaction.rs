@@ -91,7 +91,7 @@ pub(crate) enum TransactionCommand {
 
 #[derive(Args)]
 pub(crate) struct TransactionArgument {
-    /// The transaction's ID or external ID.
+    /// The transaction's ID, external ID or txid.
     pub(crate) transaction: IdOrLabel,
 }
 

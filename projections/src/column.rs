@@ -49,6 +49,9 @@ pub enum Lookup {
     /// By anything that finds the referenced row of the given projection. The column holds that
     /// row's key and must be filterable.
     Through(&'static Projection),
+    /// By exact match in any of this row's child rows in the given projection, which must have this
+    /// row's key column and a filterable column of this name.
+    Among(&'static Projection),
     /// By date range. The column must hold the time of the entry that created the row.
     Days,
 }

@@ -56,7 +56,9 @@ pub(crate) fn create_index(table: &str, column: &Column) -> String {
                  CREATE TRIGGER {parts}_change AFTER UPDATE OF [{name}] ON [{table}] BEGIN {remove} {add} END;\n"
             )
         }
-        Some(Lookup::Whole | Lookup::Through(_) | Lookup::Days) | None => String::new(),
+        Some(Lookup::Whole | Lookup::Through(_) | Lookup::Among(_) | Lookup::Days) | None => {
+            String::new()
+        }
     }
 }
 
@@ -120,6 +122,11 @@ fn text_matches(projection: &Projection, column: &Column, text: &str) -> Vec<Tex
                 )
             };
             inner_matches.map(through).collect()
+        }
+        Some(Lookup::Among(children)) => {
+            let key = projection.key.join("], [");
+            let keys = format!("SELECT [{key}] FROM [{}] WHERE [{name}] = ?", children.name);
+            vec![by_condition(format!("([{key}]) IN ({keys})"), vec![cell()])]
         }
         Some(Lookup::Part | Lookup::Days) | None => Vec::new(),
     }

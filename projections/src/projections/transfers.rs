@@ -163,6 +163,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::time("changed_at", "When the state last changed.").sortable(),
         Column::integer("attempt", "The number of the newest attempt to pay.").optional(),
         Column::hash("txid", "The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`.")
+        .found_by(Lookup::Among(&ATTEMPTS))
         .optional(),
         Column::text(
             "code",

@@ -369,6 +369,7 @@ async fn lists_are_narrowed_by_a_search_or_by_days() {
     let count = |projection, filter| rows(&projections, projection, filter).len();
     let search = |text: &str| Filter { search: vec![text.to_owned()], ..Filter::default() };
     assert_eq!(count(&TRANSFERS, search("lstranger")), 1);
+    assert_eq!(count(&TRANSFERS, search(&"ab".repeat(32))), 1);
     assert_eq!(count(&TRANSFERS, search(&LTC.wallet().to_string())), 3);
     assert_eq!(count(&PROPOSALS, search(&transfer(2).to_string())), 1);
     let of_client = search(&CLIENT.to_string());

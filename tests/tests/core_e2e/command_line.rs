@@ -203,12 +203,24 @@ fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     operator.await_text(&["transaction", "list", "--state", "confirmed"], "payout-1");
 
+    a_txid_leads_to_its_withdrawal(&operator);
     a_moved_label_captures_nothing(&operator, &officer);
     let refreshed = operator.approve_while_waiting(&["key", "refresh", WALLET, "--wait"]);
     assert!(refreshed.contains("epoch 2"), "{refreshed}");
     every_read_prints_text_and_json(&operator);
     the_hosts_commands_use_names(&strongroom);
     strongroom.audit();
+}
+
+/// This includes the txid that the fee bump replaced.
+fn a_txid_leads_to_its_withdrawal(operator: &Shell<'_>) {
+    let shown = operator.run(&["transaction", "show", "payout-1"]);
+    let line = |with: &str| shown.lines().find(|line| line.contains(with)).unwrap().trim_end();
+    for attempt in ["1: payment", "Txid:"] {
+        let (_, txid) = line(attempt).rsplit_once(' ').unwrap();
+        assert!(operator.run(&["transaction", "list", "--search", txid]).contains("payout-1"));
+        assert!(operator.run(&["transaction", "show", txid]).contains("payout-1"));
+    }
 }
 
 /// An attacker with the initiator's API token hands a client's label to their own client.

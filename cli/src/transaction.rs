@@ -4,13 +4,16 @@
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use strongroom_domain::IdOrLabel;
+use strongroom_domain::{
+    IdOrLabel,
+    key::{KeyScheme, Protocol},
+};
 use strongroom_terminal::{CliOutput, Table};
 
 use crate::{
     cosigners::PsbtCommand,
     fields::{Fields as _, unless_empty},
-    lookup::{ACCOUNT, CLIENT, TRANSACTION, WALLET},
+    lookup::{ACCOUNT, CLIENT, SIGNER, TRANSACTION, WALLET},
     quantity::Quantity,
     session::{Filters, ListLimit, Session, next_step, report_list},
     withdrawal::CreateWithdrawal,
@@ -302,6 +305,8 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         ("Initiator", session.user_name(transaction.at("initiator_id"))),
         ("Created", transaction.time("created_at")),
         ("Approval", transaction.short_id("approval_id")),
+        ("Approved by", approved_by(session, &details)),
+        ("Signed by", signed_by(session, &details)),
         ("Batch", transaction.short_id("batch_id")),
         ("Priority", transaction.text("priority")),
         ("Max fee", transaction.native_amount("max_fee", network)),
@@ -318,6 +323,34 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         stdout.hint(format_args!("\nTo bump its fee, run: strongroom transaction speed-up {id}"));
     }
     Ok(())
+}
+
+fn approved_by(session: &Session, details: &Value) -> String {
+    let votes = details.items("approval.votes").iter().filter(|vote| vote.at("vote") == "approve");
+    votes.map(|vote| session.user_name(vote.at("approver_id"))).collect::<Vec<_>>().join(", ")
+}
+
+/// Names the signers and cosigners that have signed the attempt with the transaction's txid, or
+/// else its newest attempt.
+fn signed_by(session: &Session, details: &Value) -> String {
+    let txid = details.at("transaction.txid");
+    let attempts = details.items("attempts");
+    let Some(attempt) = attempts.iter().rfind(|attempt| attempt.at("txid") == txid) else {
+        return String::new();
+    };
+    let Ok(key) = attempt.parse::<uuid::Uuid>("key") else { return String::new() };
+    let protocol = session.get_for_display(&format!("/keys/{key}")).parse::<Protocol>("protocol");
+    // Other keys need all the signers that were asked. A multisig key may need only some of them.
+    if protocol.is_ok_and(|protocol| protocol.scheme() != KeyScheme::Multisig) && !txid.is_null() {
+        return session.names_of(&SIGNER, attempt.items("signers"));
+    }
+    let partials = details.items("partial_signatures").iter();
+    let partials = partials.filter(|partial| partial.at("attempt") == attempt.at("attempt"));
+    let names = partials.map(|partial| match partial.text("name") {
+        name if name.is_empty() => format!("cosigner {}", partial.text("place")),
+        name => name,
+    });
+    names.collect::<Vec<_>>().join(", ")
 }
 
 fn speed_up(

@@ -16,7 +16,7 @@ use strongroom_commands::{
     reasons::{awaiting_batch_transaction, node_tip_unknown},
     reserves::{Epochs, ITEM},
     screenings::Screenings,
-    transfer::Transfers,
+    transfer::{Cosigner, Transfers},
     worker::Job as _,
 };
 use strongroom_domain::{
@@ -30,8 +30,8 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_projections::{
-    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, ObjectType, PROPOSALS, Projection,
-    QueryError, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
+    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, ObjectType, PARTIAL_SIGNATURES,
+    PROPOSALS, Projection, QueryError, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use super::{Application, ReasonPresenter, keys::drill_due_at};
@@ -87,6 +87,7 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
     ),
     (&DEPOSITS, &[DEPOSIT_STATE_REASON, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, CONFIRMED_IN]),
     (&ATTEMPTS, &[EFFECT]),
+    (&PARTIAL_SIGNATURES, &[COSIGNER_NAME]),
     (&WALLETS, &[WALLET_STATE_REASON, LEFT_BEHIND]),
     (&ADDRESSES, &[FULL_PATH, INVOICE, INVOICE_EXPIRES_AT]),
     (&KEYS, &[KEY_STATE_REASON, NOT_BACKED_UP]),
@@ -543,6 +544,29 @@ pub const COSIGNERS: ComputedField = ComputedField {
         Ok(json!(application.cosigners(transfer)))
     },
 };
+
+const COSIGNER_NAME: ComputedField = ComputedField {
+    column: Column::text(
+        "name",
+        "vault-zurich",
+        "The name of the external cosigner, or the label of the signer, that signed.",
+    )
+    .optional(),
+    read: |application, _, row| {
+        let wallet: WalletId = Row::from_json(row.get(PARENT)).read("wallet")?;
+        Ok(json!(cosigner_name(application, wallet, row.read("place")?)))
+    },
+};
+
+fn cosigner_name(application: &Application, wallet: WalletId, place: usize) -> Option<String> {
+    // Cloned, so that its descriptor is parsed outside the state lock.
+    let key = application.bus().read(|state| {
+        let id = state.wallets.get(&wallet)?.active().ok()?.key;
+        state.keys.get(&id)?.existing().ok().cloned()
+    })?;
+    let Cosigner { name, signer, .. } = Cosigner::from_signed_place(&key, place)?;
+    name.map(|name| name.to_string()).or_else(|| application.signer_label(signer?))
+}
 
 const COSIGNER_COLUMNS: &[Column] = &[
     Column::integer("place", "The cosigner's 1-based position in the wallet's descriptor."),

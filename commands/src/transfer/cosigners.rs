@@ -81,6 +81,16 @@ pub struct Cosigner {
     pub signed: bool,
 }
 
+impl Cosigner {
+    /// Returns the cosigner whose signatures the log records under `place`, or `None` if `key` has
+    /// no such cosigner.
+    pub fn from_signed_place(key: &ActiveKey, place: usize) -> Option<Self> {
+        let key_index = place.checked_sub(1)?;
+        let cosigner_set = CosignerSet::from_key(key).ok()?;
+        cosigners(&cosigner_set, &BTreeSet::from([key_index])).into_iter().nth(key_index)
+    }
+}
+
 /// Why a PSBT can't be exported or imported.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each variant documents its fields")]

@@ -216,6 +216,8 @@ fn from_status_to_a_freeze_without_curl_or_a_uuid() {
 fn a_txid_leads_to_its_withdrawal(operator: &Shell<'_>) {
     let shown = operator.run(&["transaction", "show", "payout-1"]);
     let line = |with: &str| shown.lines().find(|line| line.contains(with)).unwrap().trim_end();
+    assert_eq!(line("Approved by:").matches("approver-").count(), 2, "{shown}");
+    assert!(line("Signed by:").contains("signer-"), "{shown}");
     for attempt in ["1: payment", "Txid:"] {
         let (_, txid) = line(attempt).rsplit_once(' ').unwrap();
         assert!(operator.run(&["transaction", "list", "--search", txid]).contains("payout-1"));

@@ -162,6 +162,9 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(bring()["id"], transfer);
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
+    let details = again.get(&format!("{path}/details")).ok();
+    assert!(details["partial_signatures"][0]["name"].is_string(), "{details}");
+    assert_eq!(details["partial_signatures"][1]["name"], "zurich");
     // The signatures of one payment can't be used for another.
     let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
     strongroom.desk.waits_with_params(&next, "multisig_incomplete", &progress(1, 2));

@@ -91,10 +91,7 @@ mod worth;
 pub use address::{offers, serve_own_sections};
 pub use frame::finish_pages;
 
-use axum::{
-    Router,
-    routing::{MethodRouter, get},
-};
+use axum::{Router, routing::get};
 use strongroom_api::rest::Shared;
 
 struct PageRoute {
@@ -103,18 +100,12 @@ struct PageRoute {
     /// The name of the page's tab. Empty for a page that users reach from another one.
     tab: &'static str,
     path: &'static str,
-    handler: fn() -> MethodRouter<Shared>,
     /// Whether the page's script keeps it up to date.
     is_live: bool,
 }
 
-const fn page(
-    item: &'static str,
-    tab: &'static str,
-    path: &'static str,
-    handler: fn() -> MethodRouter<Shared>,
-) -> PageRoute {
-    PageRoute { item, tab, path, handler, is_live: false }
+const fn page(item: &'static str, tab: &'static str, path: &'static str) -> PageRoute {
+    PageRoute { item, tab, path, is_live: false }
 }
 
 impl PageRoute {
@@ -129,65 +120,77 @@ impl PageRoute {
     }
 }
 
-/// All pages. An item's tabs appear in this order.
-static PAGES: &[PageRoute] = &[
-    page("Overview", "Overview", "/", || get(overview::page)).live(),
-    page("Overview", "", "/search", || get(search::page)),
-    page("Transactions", "Withdrawals", "/withdrawals", || get(withdrawals::page)).live(),
-    page("Transactions", "", "/withdrawals/new", || get(new_withdrawal::page)),
-    page("Transactions", "", "/withdrawals/{id}", || get(withdrawal::page)),
-    page("Transactions", "Deposits", "/deposits", || get(deposits::page)).live(),
-    page("Transactions", "", "/deposits/{id}", || get(deposit::page)).live(),
-    page("Approvals", "To approve", "/approvals", || get(approvals::list)).live(),
-    page("Approvals", "", "/approvals/bulk", || get(bulk_approval::page)),
-    page("Approvals", "", "/approvals/{proposal}", || get(approvals::proposal)),
-    page("Approvals", "Time locks", "/queue", || get(queue::page)).live(),
-    page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),
-    page("Clients", "Clients", "/clients", || get(clients::list)).live(),
-    page("Clients", "", "/clients/new", || get(clients::new_client)),
-    page("Clients", "", "/clients/{id}", || get(client::page)),
-    page("Clients", "", "/clients/{id}/statement", || get(client_statement::page)),
-    page("Wallets", "Wallets", "/wallets", || get(wallets::list)).live(),
-    page("Wallets", "", "/wallets/new", || get(new_wallet::page)),
-    page("Wallets", "", "/wallets/{id}", || get(wallets::wallet)),
-    page("Wallets", "", "/wallets/{id}/move", || get(move_funds::page)),
-    page("Wallets", "Reconciliation", "/reconciliation", || get(reconciliation::page)).live(),
-    page("Policy", "Rules", "/policy", || get(policy::page)),
-    page("Policy", "", "/policy/edit", || get(policy_editor::page)),
-    page("Policy", "Address book", "/destinations", || get(destinations::page)),
-    page("Policy", "Assets", "/policy/assets", || get(policy_assets::page)),
-    page("Policy", "History", "/policy/history", || get(policy_history::page)),
-    page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)).live(),
-    page("Compliance", "", "/compliance/client-statuses/new", || get(decisions::status)),
-    page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
-    page("Reports", "Custody report", "/reports", || get(report::page)),
-    page("Reports", "Controls", "/compliance", || get(compliance::page)),
-    page("Reports", "", "/compliance/controls/{id}", || get(compliance::control)),
-    page("Reports", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
-    page("Reports", "Exports", "/compliance/reports", || get(exports::page)),
-    page("Security", "Events", "/security", || get(security::page)).live(),
-    page("Security", "", "/security/events.csv", || get(security::export)),
-    page("Security", "Keys", "/security/keys", || get(keys::page)).live(),
-    page("Security", "", "/security/keys/{id}", || get(key::page)),
-    page("Security", "Offline signing", "/security/offline-sessions", || {
-        get(offline_sessions::page)
-    }),
-    page("Security", "Audit log", "/security/log", || get(log::page)).live(),
-    page("Users", "Users", "/users", || get(users::list)),
-    page("Users", "", "/users/{id}", || get(users::user)),
-    page("Users", "Suspensions", "/suspensions", || get(suspensions::page)),
-    page("Users", "Your sessions", "/sessions", || get(sessions::page)),
-    page("Developers", "Developers", "/developers", || get(developers::page)),
-    page("Developers", "", "/developers/webhooks/{id}", || get(developers::webhook)).live(),
+/// Defines [`PAGES`] and [`routes`] from one list. If `PAGES` held the handlers, the unit tests would
+/// compile all of them a second time.
+macro_rules! pages {
+    ($($page:expr => $handler:path,)*) => {
+        /// All pages. An item's tabs appear in this order.
+        static PAGES: &[PageRoute] = &[$($page),*];
+
+        /// Returns the router for all pages and static files. The caller adds the [`finish_pages`]
+        /// and [`serve_own_sections`] middleware.
+        pub fn routes() -> Router<Shared> {
+            Router::new()$(.route($page.path, get($handler)))*
+        }
+    };
+}
+
+pages! {
+    page("Overview", "Overview", "/").live() => overview::page,
+    page("Overview", "", "/search") => search::page,
+    page("Transactions", "Withdrawals", "/withdrawals").live() => withdrawals::page,
+    page("Transactions", "", "/withdrawals/new") => new_withdrawal::page,
+    page("Transactions", "", "/withdrawals/{id}") => withdrawal::page,
+    page("Transactions", "Deposits", "/deposits").live() => deposits::page,
+    page("Transactions", "", "/deposits/{id}").live() => deposit::page,
+    page("Approvals", "To approve", "/approvals").live() => approvals::list,
+    page("Approvals", "", "/approvals/bulk") => bulk_approval::page,
+    page("Approvals", "", "/approvals/{proposal}") => approvals::proposal,
+    page("Approvals", "Time locks", "/queue").live() => queue::page,
+    page("Approvals", "Your keys", "/passkey") => sign_in::keys,
+    page("Clients", "Clients", "/clients").live() => clients::list,
+    page("Clients", "", "/clients/new") => clients::new_client,
+    page("Clients", "", "/clients/{id}") => client::page,
+    page("Clients", "", "/clients/{id}/statement") => client_statement::page,
+    page("Wallets", "Wallets", "/wallets").live() => wallets::list,
+    page("Wallets", "", "/wallets/new") => new_wallet::page,
+    page("Wallets", "", "/wallets/{id}") => wallets::wallet,
+    page("Wallets", "", "/wallets/{id}/move") => move_funds::page,
+    page("Wallets", "Reconciliation", "/reconciliation").live() => reconciliation::page,
+    page("Policy", "Rules", "/policy") => policy::page,
+    page("Policy", "", "/policy/edit") => policy_editor::page,
+    page("Policy", "Address book", "/destinations") => destinations::page,
+    page("Policy", "Assets", "/policy/assets") => policy_assets::page,
+    page("Policy", "History", "/policy/history") => policy_history::page,
+    page("Compliance", "Screenings", "/compliance/screenings").live() => screenings::page,
+    page("Compliance", "", "/compliance/client-statuses/new") => decisions::status,
+    page("Compliance", "Observers", "/compliance/observers") => observers::page,
+    page("Reports", "Custody report", "/reports") => report::page,
+    page("Reports", "Controls", "/compliance") => compliance::page,
+    page("Reports", "", "/compliance/controls/{id}") => compliance::control,
+    page("Reports", "Proof of reserves", "/compliance/reserves") => reserves::page,
+    page("Reports", "Exports", "/compliance/reports") => exports::page,
+    page("Security", "Events", "/security").live() => security::page,
+    page("Security", "", "/security/events.csv") => security::export,
+    page("Security", "Keys", "/security/keys").live() => keys::page,
+    page("Security", "", "/security/keys/{id}") => key::page,
+    page("Security", "Offline signing", "/security/offline-sessions") => offline_sessions::page,
+    page("Security", "Audit log", "/security/log").live() => log::page,
+    page("Users", "Users", "/users") => users::list,
+    page("Users", "", "/users/{id}") => users::user,
+    page("Users", "Suspensions", "/suspensions") => suspensions::page,
+    page("Users", "Your sessions", "/sessions") => sessions::page,
+    page("Developers", "Developers", "/developers") => developers::page,
+    page("Developers", "", "/developers/webhooks/{id}").live() => developers::webhook,
     // All sections link to entries of the log.
-    page("", "", "/receipts", || get(receipts::files)),
-    page("", "", "/receipts/{position}", || get(receipts::entry)),
-    page("", "", "/proof-of-reserves", || get(reserves_check::page)),
-    page("", "", "/reference", || get(reference::page)),
-    page("", "", "/sign-in", || get(sign_in::sign_in)),
-    page("", "", "/enroll", || get(sign_in::enroll)),
-    page("", "", "/static/{name}", || get(assets::serve)),
-];
+    page("", "", "/receipts") => receipts::files,
+    page("", "", "/receipts/{position}") => receipts::entry,
+    page("", "", "/proof-of-reserves") => reserves_check::page,
+    page("", "", "/reference") => reference::page,
+    page("", "", "/sign-in") => sign_in::sign_in,
+    page("", "", "/enroll") => sign_in::enroll,
+    page("", "", "/static/{name}") => assets::serve,
+}
 
 /// Returns the path of every page, in axum's syntax, for tests that visit them all.
 pub fn paths() -> impl Iterator<Item = &'static str> {
@@ -195,10 +198,4 @@ pub fn paths() -> impl Iterator<Item = &'static str> {
         .iter()
         .map(|page| page.path)
         .filter(|path| !path.starts_with("/static/") && !path.contains('.'))
-}
-
-/// Returns the router for all pages and static files. The caller adds the [`finish_pages`] and
-/// [`serve_own_sections`] middleware.
-pub fn routes() -> Router<Shared> {
-    PAGES.iter().fold(Router::new(), |router, page| router.route(page.path, (page.handler)()))
 }

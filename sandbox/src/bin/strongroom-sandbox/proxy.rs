@@ -26,7 +26,7 @@ use crate::problem::{Problem, require_local};
 /// The longest body that the proxy buffers. It exceeds the server's limit for these routes.
 const MAX_BODY_BYTES: usize = 1 << 20;
 
-const EXPLORER: &str = include_str!("explorer.html");
+const EXPLORER: &str = include_str!("pages/graphql.html");
 const EXPLORER_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
     style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'";
 

@@ -6,6 +6,7 @@
 //! - [`logged`] reads the events in a deployment's log.
 //! - [`browser`] drives the console.
 
+pub mod animation;
 pub mod approving;
 pub mod browser;
 pub mod cursors;

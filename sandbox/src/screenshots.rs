@@ -17,6 +17,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
+    animation::Animation,
     browser::{Browser, Window},
     deployment::Deployment,
     invitations::Newcomers,
@@ -89,4 +90,44 @@ impl Deployment {
         std::fs::write(directory.join("compliance-decision.png"), browser.picture())
             .expect("a file");
     }
+}
+
+/// Casts the last vote on a withdrawal, and records it up to its confirmation in `withdrawal.svg`.
+///
+/// `browser` must be signed in at the origin `console` as an approver with an approval key, and
+/// another thread must mine blocks meanwhile.
+fn animate_withdrawal(browser: &Browser, console: &str, transfer: &str, directory: &Path) {
+    const FORM: &str = "form.vote[data-vote='approve']";
+    let mut animation = Animation::default();
+    let mut capture = |top: &str, seconds: u64| {
+        browser.look(&format!(
+            "return document.fonts.ready.then(() => document.querySelector({top:?}).scrollIntoView())"
+        ));
+        animation.add(&browser.picture(), Duration::from_secs(seconds));
+    };
+    let withdrawal_page = format!("{console}/withdrawals/{transfer}");
+    browser.resize(Window { width: 1100, height: 700, dark: false });
+    browser.goto(&withdrawal_page);
+    let approval_path = browser.await_shown(".head a[href^='/approvals/']").attribute("href");
+    capture("body", 3);
+
+    browser.goto(&format!("{console}{}", approval_path.expect("a link")));
+    let message = browser.await_shown(&format!("{FORM} summary"));
+    capture("body", 3);
+    message.click();
+    capture(FORM, 4);
+    message.click();
+    browser.await_shown(&format!("{FORM} button")).click();
+    browser.await_text("#result.good", "The quorum is reached.");
+    capture("body", 2);
+
+    let began = Instant::now();
+    browser.goto(&withdrawal_page);
+    while !browser.await_shown(".steps").text().contains("In block") {
+        assert!(began.elapsed() < TIMEOUT, "the withdrawal must confirm");
+        sleep(Duration::from_millis(500));
+        browser.goto(&withdrawal_page);
+    }
+    capture("body", 5);
+    animation.save(&directory.join("withdrawal.svg"));
 }

@@ -143,6 +143,8 @@ fn arguments(proxy: Option<u16>) -> Vec<String> {
         "--no-sandbox",
         "--disable-dev-shm-usage",
         "--disable-gpu",
+        // Subpixel antialiasing would give the text in screenshots colored fringes.
+        "--disable-lcd-text",
         "--no-first-run",
         "--disable-background-networking",
         "--disable-component-update",

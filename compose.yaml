@@ -1,6 +1,7 @@
-# The sandbox in a container: a server, four signers, a mirror, an observer and two local chains.
+# The sandbox in a container: a complete deployment on local Bitcoin, Litecoin and Ethereum chains.
 #
-#   docker compose up    # the first run compiles Strongroom
+#   docker compose up                                      # prints its links; the first run compiles Strongroom
+#   docker compose exec sandbox strongroom-sandbox demo    # lists the scenarios
 #
 # It is only for evaluation. It refuses wallets on mainnets, and loses all keys and data when it stops.
 # docs/start/install.md says how to sign in. For production, see docs/operate/deploy.md and docs/operate/kubernetes.md.
@@ -9,8 +10,8 @@ name: strongroom
 services:
   sandbox:
     build: .
-    # The sandbox's links and passkeys are for localhost:3008, so both sides need this port.
-    ports: ["127.0.0.1:3008:3008"]
+    # The sandbox's links and passkeys name these ports, so they must be the same on both sides.
+    ports: ["127.0.0.1:3008:3008", "127.0.0.1:8505-8507:8505-8507"]
     # Podman 4 reports a network's name as its ID. On a network of its own, each `up` would replace the container.
     network_mode: bridge
     read_only: true

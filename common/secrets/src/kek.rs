@@ -159,9 +159,15 @@ pub(crate) fn derive(passphrase: &Secret, salt: &Salt) -> Result<Secret, SealErr
 
 /// Returns whether a passphrase is a random key, which can't be guessed and so needs no stretching.
 /// This depends only on the secret, so a modified file can't select the faster derivation.
-fn is_random_key(passphrase: &Secret) -> bool {
+pub fn is_random_key(passphrase: &Secret) -> bool {
     let digits = passphrase.expose().strip_prefix(RANDOM_KEY_PREFIX).unwrap_or_default();
     digits.len() == 2 * DATA_KEY && digits.iter().all(u8::is_ascii_hexdigit)
+}
+
+/// Encodes [`DATA_KEY`] bytes as a passphrase that isn't stretched, so they must be unguessable.
+pub fn encode_random_key(key: &Secret) -> Secret {
+    let digits = Secret::new(hex::encode(key.expose()).into_bytes());
+    Secret::new([RANDOM_KEY_PREFIX, digits.expose()].concat())
 }
 
 /// Derives [`DATA_KEY`] bytes from a random key with HKDF-Extract (RFC 5869, section 2.2).

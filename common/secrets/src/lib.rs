@@ -57,6 +57,7 @@ pub use durable_file::{
 };
 pub use kek::{
     DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, WrapError, WrappingPassphrase,
+    encode_random_key, is_random_key,
 };
 pub use memory::{Hardening, Memory, harden, hardening};
 pub use owner::act_as_owner_of;

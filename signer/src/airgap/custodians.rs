@@ -10,8 +10,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use sha2::{Digest as _, Sha256};
 use strongroom_domain::UserId;
-use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
+use strongroom_secrets::{
+    DATA_KEY, IfExists, KeySource, Reseal, SealError, Sealer, Secret, encode_random_key,
+    is_random_key, sync_directory,
+};
 use thiserror::Error;
 
 use crate::{journal::JournalError, signing_history::SigningHistory};
@@ -25,8 +29,6 @@ const PREVIOUS_DIRECTORY: &str = "custodians.old";
 const COPY_FILE: &str = "passphrase.sealed";
 const SEALING_CONTEXT: &str = "strongroom/offline-signer/v1";
 
-/// The length of the random passphrase that encrypts the signer's files.
-const PASSPHRASE_BYTES: usize = 32;
 /// The minimum length of a custodian's passphrase.
 const MIN_PASSPHRASE_BYTES: usize = 12;
 /// Limited because sealing each pair's copy takes a second, and 8 custodians make 28 pairs.
@@ -83,7 +85,7 @@ static_assertions::assert_not_impl_any!(
 
 /// Generates a random passphrase for encrypting a signer's files.
 pub fn new_passphrase() -> Secret {
-    Secret::random(PASSPHRASE_BYTES)
+    encode_random_key(&Secret::random(DATA_KEY))
 }
 
 /// Stores a sealed copy of `passphrase` for each pair of `custodians`, replacing all earlier
@@ -232,13 +234,20 @@ fn locate_copy(
 
 /// Concatenates both passphrases in order of their owners' IDs. The first is length-prefixed, so
 /// that the encoding is unambiguous.
+///
+/// Two random keys yield a random key, which needs no stretching. One isn't enough, because its
+/// owner could then guess the other custodian's passphrase quickly.
 fn join_passphrases(custodian: &Custodian, other: &Custodian) -> Secret {
     let (first, second) =
         if custodian.id < other.id { (custodian, other) } else { (other, custodian) };
     let first = first.passphrase.expose();
     let second = second.passphrase.expose();
     let length = u64::try_from(first.len()).unwrap_or(u64::MAX).to_be_bytes();
-    Secret::new([length.as_slice(), first, second].concat())
+    let joined = Secret::new([length.as_slice(), first, second].concat());
+    if is_random_key(&custodian.passphrase) && is_random_key(&other.passphrase) {
+        return encode_random_key(&Secret::new(Sha256::digest(joined.expose()).to_vec()));
+    }
+    joined
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), CustodianError> {
@@ -284,6 +293,19 @@ mod tests {
             unlock(directory.path(), ann, &stranger),
             Err(CustodianError::Unknown(..))
         ));
+    }
+
+    #[test]
+    fn stretching_is_skipped_only_if_both_custodians_have_random_keys() {
+        let random = |number| Custodian { passphrase: new_passphrase(), ..custodian(number, "") };
+        let (first, second) = (random(1), random(2));
+        let joined = join_passphrases(&first, &second);
+        assert!(is_random_key(&joined));
+        assert!(joined != join_passphrases(&first, &random(2)));
+        assert!(joined != join_passphrases(&random(1), &second));
+        let [ann, ben, _] = three();
+        assert!(!is_random_key(&join_passphrases(&ann, &second)));
+        assert!(!is_random_key(&join_passphrases(&first, &ben)));
     }
 
     /// Returns the signer's sealed seed, if `passphrase` decrypts it.

@@ -29,7 +29,7 @@ pub(crate) fn pending_requests(state: &State, me: SignerId, now: Timestamp) -> V
 }
 
 /// Builds the request for a round that needs no messages from other participants.
-fn round_request(work: SessionPurpose, round: u16) -> SignerRequest {
+pub(crate) fn round_request(work: SessionPurpose, round: u16) -> SignerRequest {
     let session = Bytes::default();
     let broadcasts = Vec::new();
     let private_messages = Vec::new();

@@ -15,7 +15,7 @@ use strongroom_chains::{
     proof_of_possession::{digest, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, Refusal, SignerId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId, approval_message,
     key::{ActiveKey, Ceremony, CeremonyPlan, Key},
     protocol::SignerResponse,
     reasons,
@@ -102,15 +102,7 @@ impl Signer {
         script_type: ScriptType,
         ceremony: &Ceremony,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let Some(published) = ceremony.rounds.get(&1) else {
-            return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(1));
-        };
-        let cosigner_set =
-            CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
-        let cosigner_set = cosigner_set.map_err(|error| {
-            let reason = reasons::signer_cosigner_set_invalid().with_diagnostic(error);
-            Refusal::new(ErrorCode::CeremonyPlan, reason)
-        })?;
+        let cosigner_set = published_cosigners(ceremony)?;
         // Without this check, `own_expression` would create a new seed that doesn't match the
         // published key.
         if !self.uses_hsm(key, script_type) && !self.has_seed(key) {
@@ -261,10 +253,36 @@ impl Signer {
         active: &ActiveKey,
         message: &str,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let epoch = active.epoch;
-        let digest = digest(message);
         let cosigner_set = CosignerSet::from_key(active).map_err(unusable_key)?;
-        let (key_index, own_key) = self.own_key(&active.plan, &cosigner_set)?;
+        self.sign_proof(&active.plan, &cosigner_set, active.epoch, message)
+    }
+
+    /// Signs the proof of possession that `key` will need once all participants have confirmed its
+    /// descriptor, which saves an offline session. Returns it with its epoch.
+    ///
+    /// The message contains the descriptor, so the proof is invalid if the key gets another one.
+    pub(super) fn prove_in_advance(
+        &self,
+        key: KeyId,
+    ) -> Result<(u32, SignerResponse), SignerRequestError> {
+        let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::for_ceremony_rounds)?;
+        let cosigner_set = published_cosigners(&ceremony)?;
+        let descriptor = Bytes(cosigner_set.descriptor.to_string().into_bytes());
+        let log = self.follower().verified()?.state().governance.in_force()?.log;
+        let epoch = ceremony.epoch;
+        let message = approval_message::proof_of_possession(log, key, epoch, &descriptor);
+        Ok((epoch, self.sign_proof(&ceremony.plan, &cosigner_set, epoch, &message)?))
+    }
+
+    fn sign_proof(
+        &self,
+        plan: &CeremonyPlan,
+        cosigner_set: &CosignerSet,
+        epoch: u32,
+        message: &str,
+    ) -> Result<SignerResponse, SignerRequestError> {
+        let digest = digest(message);
+        let (key_index, own_key) = self.own_key(plan, cosigner_set)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => Bytes(
                 cosigner
@@ -278,6 +296,17 @@ impl Signer {
             .map_err(invalid_signature)?;
         Ok(SignerResponse::Signatures { signatures: vec![signature] })
     }
+}
+
+/// Builds the cosigner set from the keys that the participants published in round 1.
+fn published_cosigners(ceremony: &Ceremony) -> Result<CosignerSet, SignerRequestError> {
+    let Some(published) = ceremony.rounds.get(&1) else {
+        return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(1));
+    };
+    CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners).map_err(|error| {
+        let reason = reasons::signer_cosigner_set_invalid().with_diagnostic(error);
+        Refusal::new(ErrorCode::CeremonyPlan, reason).into()
+    })
 }
 
 /// Returns whether the log contains this cosigner's signatures for the current attempt.

@@ -28,7 +28,7 @@ use super::{Signer, SignerRequestError, refuse};
 use crate::{
     airgap::{
         changes::{ApprovalRules, changes},
-        pending_requests::pending_requests,
+        pending_requests::{pending_requests, round_request},
         screen::Screen,
     },
     signing_history::FinishedOfflineSession,
@@ -140,8 +140,10 @@ impl Signer {
                 // session.
                 requests.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
+            let proof = self.proof_after(&request, &response, screen)?;
             // The custodians have seen any diagnostic. It is neither signed nor logged.
             responses.push((request, response.for_log()));
+            responses.extend(proof);
         }
         // The entries must be durable before the signed session refers to their head.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
@@ -170,6 +172,28 @@ impl Signer {
         let finished = FinishedOfflineSession { number, at, signature, rules };
         self.signing_history.finish_offline_session(finished).map_err(SignerRequestError::from)?;
         Ok(completed_session)
+    }
+
+    /// If `response` confirms a multisig key's descriptor, returns the request for its proof of
+    /// possession, which the server makes next, and the proof.
+    fn proof_after(
+        &self,
+        request: &SignerRequest,
+        response: &SignerResponse,
+        screen: &mut Screen<'_>,
+    ) -> io::Result<Option<(SignerRequest, SignerResponse)>> {
+        let (
+            SignerRequest::Step { work: SessionPurpose::Ceremony { key }, .. },
+            SignerResponse::Confirmed { .. },
+        ) = (request, response)
+        else {
+            return Ok(None);
+        };
+        // After a failure the proof stays pending, and the next session reports why.
+        let Ok((epoch, proof)) = self.prove_in_advance(*key) else { return Ok(None) };
+        let request = round_request(SessionPurpose::Proof { key: *key, epoch }, 1);
+        screen.print_line(&format!("{}: done", describe_request(&request)))?;
+        Ok(Some((request, proof)))
     }
 
     /// Checks the custodians, the clock, the freshness of the log, and that the disk isn't a stale

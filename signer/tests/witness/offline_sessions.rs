@@ -139,8 +139,8 @@ fn response_for(
     completed_session.response_to(&request).cloned().unwrap()
 }
 
-/// Creates the cold wallet's key in three offline sessions (two ceremony rounds and the proof of
-/// possession), and funds the wallet.
+/// Creates the cold wallet's key in two offline sessions, and funds the wallet. The proof of
+/// possession comes from a third, which repeats it because the log doesn't have it yet.
 fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);

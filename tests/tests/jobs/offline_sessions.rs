@@ -69,8 +69,8 @@ impl AirGappedSite {
     async fn wallet(&self, participants: Vec<SignerId>) -> TestWallet {
         let bus = &self.cluster.bus;
         let key = bus.approve_key(Protocol::MultisigP2tr, participants).await;
-        // One session each to create the key, confirm the descriptor, and prove possession.
-        assert_eq!(self.sessions_until(|| proven_epoch(bus, key) == Some(1)).await, 3);
+        // One session to create the key, and one to confirm the descriptor and prove possession.
+        assert_eq!(self.sessions_until(|| proven_epoch(bus, key) == Some(1)).await, 2);
         let wallet = bus.create_wallet(LITECOIN, key, Tier::Cold).await;
         bus.fund(&wallet, &[1_000_000]).await;
         wallet

@@ -12,9 +12,10 @@ use std::{
 
 use strongroom_domain::{
     Bytes, ErrorCode, Reason, ReasonRenderer, Refusal, State, Timestamp, TransferId, UserId,
-    approval_message, check_trusted,
+    WalletId, approval_message, check_trusted,
     governance::Role,
     granted_call,
+    labels::LabelTarget,
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     reasons,
@@ -362,6 +363,14 @@ fn describe_allowance(request: &TransferRequest) -> Option<String> {
     ))
 }
 
+/// Returns a wallet's ID and label. The ID stays, because a first label needs no quorum.
+fn describe_wallet(state: &State, wallet: WalletId) -> String {
+    match state.labels.get(LabelTarget::Wallet(wallet)) {
+        Some(label) => format!("{wallet}, known as \"{label}\""),
+        None => wallet.to_string(),
+    }
+}
+
 /// Returns a transfer's description, in the wording that its approvers saw, and the confirmation
 /// that custodians must type to sign it: the amount that leaves the wallet.
 fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
@@ -387,7 +396,8 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
                 "MOVE          {amount} between our own wallets\n\
                  From wallet:  {}\n\
                  To:           {}\n",
-                intent.wallet, intent.destination
+                describe_wallet(state, intent.wallet),
+                intent.destination
             );
             (about, "no approver: a policy rule moves it".to_owned())
         },
@@ -398,7 +408,15 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     );
     let fee_text = tokens.quantity(fee, native);
     let allowance = allowance.unwrap_or_default();
-    let text = format!("{allowance}{about}Fee:          {fee_text}\nApproved by:  {approvers}");
+    let to_wallet = request
+        .internal
+        .as_ref()
+        .filter(|internal| internal.to != intent.wallet)
+        .map_or_else(String::new, |internal| {
+            format!("To wallet:    {}\n", describe_wallet(state, internal.to))
+        });
+    let text =
+        format!("{allowance}{about}{to_wallet}Fee:          {fee_text}\nApproved by:  {approvers}");
     let only_fee = attempts.returns.map(|returns| match returns {
         ReturnPurpose::Cancellation => "CANCEL",
         ReturnPurpose::Cpfp { .. } => "RAISE THE FEE of",

@@ -127,6 +127,8 @@ pub(crate) fn condition(signer: &Value) -> String {
         format!("quarantined{}", because(signer.text("quarantined_reason")))
     } else if !signer.is("admitted") {
         "its build isn't admitted".to_owned()
+    } else if signer.is("simulated_air_gap") {
+        "simulated air gap".to_owned()
     } else if signer.is("offline") {
         "air-gapped".to_owned()
     } else if signer.is("halted") && signer.at("state") == "active" {
@@ -155,6 +157,7 @@ fn read_enrollment(path: &Path) -> Result<Value> {
         "id": field("signer")?,
         "identity_key": field("identity_key")?,
         "witness_key": fields.get("witness_key"),
+        "simulated_air_gap": fields.is("simulated_air_gap"),
         "label": field("name")?,
         "running": fields.get("running"),
     }))

@@ -115,7 +115,9 @@ fn candidates(key: &KeySummary, signers: &[Row]) -> Vec<Choice> {
     let candidate = |signer: &Row| {
         let id = signer.text("signer");
         let note = match Availability::new(signer, key.id()) {
-            Availability::AirGapped | Availability::Quarantined => return None,
+            Availability::AirGapped | Availability::SimulatedAirGap | Availability::Quarantined => {
+                return None;
+            }
             Availability::Unreachable => " (unreachable)",
             Availability::Online | Availability::KeyUnusable => "",
         };

@@ -129,6 +129,7 @@ pub(super) const fn describe_protocol(protocol: Protocol) -> (&'static str, &'st
 pub(super) enum Availability {
     Online,
     AirGapped,
+    SimulatedAirGap,
     Unreachable,
     Quarantined,
     /// The signer responds, but can't use this key.
@@ -140,6 +141,8 @@ impl Availability {
     pub(super) fn new(signer: &Row, key: &str) -> Self {
         if !signer.get("quarantined_by").is_null() {
             Self::Quarantined
+        } else if signer.get("simulated_air_gap") == true {
+            Self::SimulatedAirGap
         } else if signer.get("offline") == true {
             Self::AirGapped
         } else if signer.get("behind").is_null() {
@@ -152,13 +155,14 @@ impl Availability {
     }
 
     pub(super) const fn can_sign(self) -> bool {
-        matches!(self, Self::Online | Self::AirGapped)
+        matches!(self, Self::Online | Self::AirGapped | Self::SimulatedAirGap)
     }
 
     pub(super) const fn words(self) -> &'static str {
         match self {
             Self::Online => "Online",
             Self::AirGapped => "Air-gapped",
+            Self::SimulatedAirGap => "Simulated air gap",
             Self::Unreachable => "Unreachable",
             Self::Quarantined => "Quarantined",
             Self::KeyUnusable => "Can’t use the key",

@@ -274,7 +274,8 @@ fn signer_choices(
     let choice = |row: &Row| {
         let availability = Availability::new(row, "");
         let is_excluded = availability == Availability::Quarantined
-            || (availability == Availability::AirGapped && scheme == KeySource::Mpc);
+            || (matches!(availability, Availability::AirGapped | Availability::SimulatedAirGap)
+                && scheme == KeySource::Mpc);
         let note = match row.text("hsm") {
             "" => availability.words().to_owned(),
             hsm => format!("{}. HSM: {hsm}", availability.words()),

@@ -369,9 +369,9 @@ function showSecret(form, title, secret) {
 
 /// Converts a signer's enrollment file, or an air-gapped signer's bare enrollment, to a proposal.
 function signerEnrollment(file) {
-  const { signer: id, name: label, identity_key, witness_key, running } = (file?.signer?.signer ? file.signer : file) ?? {};
+  const { signer: id, name: label, identity_key, witness_key, simulated_air_gap, running } = (file?.signer?.signer ? file.signer : file) ?? {};
   if (!id || !label || !identity_key) throw new Error("This isn’t a signer’s enrollment file, so nothing was sent. Choose the file that the command wrote.");
-  return { enroll: { id, label, identity_key, witness_key, running } };
+  return { enroll: { id, label, identity_key, witness_key, simulated_air_gap, running } };
 }
 
 /// Parses the JSON file that the user has chosen. The parser's error could quote the file, which may

@@ -58,6 +58,9 @@ fn describe_signer(signer: &Enrollment) -> Message {
     let link = match link {
         SignerConnectivity::Connected { witness_key } => phrase!("  witness {}", witness_key),
         SignerConnectivity::Offline => phrase!("  offline"),
+        SignerConnectivity::SimulatedAirGap => {
+            phrase!("  SIMULATED air gap: for test networks only")
+        }
     };
     Message::default()
         .line(phrase!("signer {}", id))

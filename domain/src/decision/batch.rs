@@ -13,7 +13,6 @@ use super::{DecisionResult, Events, decide_on, execution, freeze, holds, signers
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Reason, Refusal,
     State, Stream, Timestamp, TransferId, cancellation,
-    governance::SignerConnectivity,
     key::KeyScheme,
     order, reasons,
     transfer::{
@@ -44,14 +43,11 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let intent = &request.intent;
     let wallet = state.active_wallet(intent.wallet)?;
     let key = state.key(wallet.key).active()?;
-    let is_offline = |id| {
-        governance.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
-    };
     let reason = if !wallet.network.funds().has_utxos() {
         reasons::batch_network_unsupported(wallet.network)
     } else if wallet.tier == Tier::Cold
         || key.plan.protocol.scheme() == KeyScheme::Multisig
-        || key.participants.values().any(is_offline)
+        || key.participants.values().any(|id| governance.is_offline(*id))
     {
         reasons::batch_wallet_unsupported(intent.wallet)
     } else if !intent.asset.is_native() || intent.subtract_fee {

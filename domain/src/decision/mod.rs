@@ -85,6 +85,7 @@ pub use screening::{
 pub use signers::{check_builds, check_trusted};
 pub(crate) use stuck::transaction_with_change;
 pub use subsidy::{SubsidyHeadroom, can_subsidize, needs_cancellation};
+pub(crate) use tiers::check_air_gaps;
 pub(crate) use wallets::{balance_of, check_quorum_order};
 pub use wallets::{default_participants, has_one_address, majority, next_path};
 

@@ -142,6 +142,7 @@ pub(crate) fn enroll(
         running: enrollment.running.clone(),
         identity_key: enrollment.identity_key.clone(),
         offline: enrollment.is_offline(),
+        simulated_air_gap: enrollment.has_simulated_air_gap(),
     };
     let events = state.decide_signer(enrollment.id, Command::Enroll(enrolled))?;
     let Some(label) = enrollment.label.clone() else { return Ok(events) };

@@ -96,6 +96,22 @@ pub(super) fn check_clocks(
     ErrorCode::WalletTier.refuse(reasons::air_gapped_clock_untrusted(*signer, network))
 }
 
+/// Refuses signers with a simulated air gap on networks that may have real funds, in any tier.
+///
+/// Checking each new wallet suffices: only MPC keys gain participants, and never air-gapped ones.
+pub(crate) fn check_air_gaps(
+    governance: &ActiveGovernance,
+    network: Network,
+    signers: &BTreeSet<SignerId>,
+) -> Result<(), Refusal> {
+    match signers.iter().find(|signer| governance.has_simulated_air_gap(**signer)) {
+        Some(signer) if network.may_have_real_funds() => {
+            ErrorCode::WalletTier.refuse(reasons::air_gap_simulated(*signer, network))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// Refuses offline participants if the protocol would need several offline sessions per signature,
 /// or if the key is in Vault, which is reachable only over a network.
 pub(super) fn check_participants<'a>(

@@ -97,6 +97,7 @@ fn check_key(
         return ErrorCode::WalletState.refuse(reasons::cosigners_reach_threshold(network));
     }
     tiers::check_network(network, tier)?;
+    tiers::check_air_gaps(governance, network, &signers)?;
     tiers::check_clocks(governance, network, &signers)?;
     tiers::check_plan(state, plan, cosigners, tier, signers)?;
     governance.policy.check_admits(network)?;

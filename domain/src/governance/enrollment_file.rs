@@ -24,14 +24,16 @@ pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
 }
 
 impl Enrollment {
-    /// Returns the fingerprint of this signer's enrollment file, which covers its ID and all its
-    /// keys.
+    /// Returns the fingerprint of this signer's enrollment file, which covers its ID, all its
+    /// keys, and whether its air gap is simulated.
     pub fn fingerprint(&self) -> String {
-        let mut public_keys = vec![self.identity_key.as_slice()];
-        if let SignerConnectivity::Connected { witness_key } = &self.link {
-            public_keys.push(witness_key.as_slice());
+        let mut parts = vec![self.identity_key.as_slice()];
+        match &self.link {
+            SignerConnectivity::Connected { witness_key } => parts.push(witness_key.as_slice()),
+            SignerConnectivity::Offline => {}
+            SignerConnectivity::SimulatedAirGap => parts.push(b"simulated air gap"),
         }
-        enrollment_fingerprint(self.id.0, &public_keys)
+        enrollment_fingerprint(self.id.0, &parts)
     }
 }
 

@@ -67,6 +67,9 @@ pub enum SignerConnectivity {
     },
     /// Air-gapped: custodians carry the log to the signer, and its responses back.
     Offline,
+    /// Like [`Self::Offline`], but the host may have a network. For demos and tests: no wallet with
+    /// real funds can have such a participant.
+    SimulatedAirGap,
 }
 
 /// The serialized form of [`Enrollment`]. A missing `witness_key` marks an offline signer.
@@ -77,6 +80,8 @@ struct EnrollmentJson {
     identity_key: Bytes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     witness_key: Option<Bytes>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    simulated_air_gap: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     label: Option<Label>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,8 +89,12 @@ struct EnrollmentJson {
 }
 
 impl SignerConnectivity {
-    /// Returns `Connected` if there is a witness key, and `Offline` otherwise.
-    pub fn new(witness_key: Option<Bytes>) -> Self {
+    /// Interprets the fields of an enrollment file. Only a connected signer has a witness key, but
+    /// adding one doesn't hide a simulated air gap.
+    pub fn new(witness_key: Option<Bytes>, simulated_air_gap: bool) -> Self {
+        if simulated_air_gap {
+            return Self::SimulatedAirGap;
+        }
         witness_key.map_or(Self::Offline, |witness_key| Self::Connected { witness_key })
     }
 }
@@ -93,19 +102,20 @@ impl SignerConnectivity {
 impl From<EnrollmentJson> for Enrollment {
     fn from(json: EnrollmentJson) -> Self {
         let EnrollmentJson { id, identity_key, label, running, .. } = json;
-        let link = SignerConnectivity::new(json.witness_key);
+        let link = SignerConnectivity::new(json.witness_key, json.simulated_air_gap);
         Self { id, identity_key, link, label, running }
     }
 }
 
 impl From<Enrollment> for EnrollmentJson {
     fn from(enrollment: Enrollment) -> Self {
+        let simulated_air_gap = enrollment.has_simulated_air_gap();
         let Enrollment { id, identity_key, link, label, running } = enrollment;
         let witness_key = match link {
             SignerConnectivity::Connected { witness_key } => Some(witness_key),
-            SignerConnectivity::Offline => None,
+            SignerConnectivity::Offline | SignerConnectivity::SimulatedAirGap => None,
         };
-        Self { id, identity_key, witness_key, label, running }
+        Self { id, identity_key, witness_key, simulated_air_gap, label, running }
     }
 }
 
@@ -115,13 +125,18 @@ impl Enrollment {
     pub const fn witness_key(&self) -> Option<&Bytes> {
         match &self.link {
             SignerConnectivity::Connected { witness_key } => Some(witness_key),
-            SignerConnectivity::Offline => None,
+            SignerConnectivity::Offline | SignerConnectivity::SimulatedAirGap => None,
         }
     }
 
-    /// Whether the signer is air-gapped.
+    /// Whether the signer is air-gapped, even if only in simulation.
     pub const fn is_offline(&self) -> bool {
-        matches!(self.link, SignerConnectivity::Offline)
+        matches!(self.link, SignerConnectivity::Offline | SignerConnectivity::SimulatedAirGap)
+    }
+
+    /// Whether the signer's air gap is only simulated.
+    pub const fn has_simulated_air_gap(&self) -> bool {
+        matches!(self.link, SignerConnectivity::SimulatedAirGap)
     }
 }
 
@@ -129,6 +144,11 @@ impl ActiveGovernance {
     /// Whether `signer` is enrolled and air-gapped.
     pub fn is_offline(&self, signer: SignerId) -> bool {
         self.signers.get(&signer).is_some_and(Enrollment::is_offline)
+    }
+
+    /// Whether `signer` is enrolled with a simulated air gap.
+    pub fn has_simulated_air_gap(&self, signer: SignerId) -> bool {
+        self.signers.get(&signer).is_some_and(Enrollment::has_simulated_air_gap)
     }
 
     /// Returns the configuration that would result from `change`, or refuses if it would be

@@ -67,6 +67,9 @@ crate::define_reasons! {
         "signer {signer} is air-gapped, but on {network} a signer needs a reliable clock to avoid \
          paying twice",
         next "Use a key whose participants are all connected";
+    air_gap_simulated(signer: SignerId, network: Network) =
+        "the air gap of signer {signer} is only simulated, and {network} may have real funds",
+        next "Use a key without that signer";
     air_gapped_protocol_unsupported(signer: SignerId, protocol: &str) =
         "signer {signer} is air-gapped, so it can't hold a {protocol} key",
         next "Use a multisig key or an HSM key";

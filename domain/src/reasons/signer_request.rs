@@ -112,6 +112,9 @@ crate::define_reasons! {
     signer_clock_before_last_session(now: Timestamp, last_session: Timestamp) =
         "the clock reads {now}, which is before the last offline session at {last_session}",
         next "Start again and enter the correct time";
+    signer_air_gap_misstated() =
+        "this signer's enrollment in the log misstates whether its air gap is simulated",
+        next "Find out who changed its enrollment file, and retire the signer";
     signer_not_listed_as_air_gapped() =
         "the log's governance configuration doesn't list this signer as air-gapped";
     signer_disk_rolled_back(session: u32, time: Timestamp) =

@@ -38,6 +38,9 @@ events! {
         pub identity_key: Bytes,
         /// Whether it is air-gapped, so that custodians must carry the log to it.
         pub offline: bool,
+        /// Whether its air gap is only simulated, which bars it from wallets with real funds.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub simulated_air_gap: bool,
     }
 
     /// The server reached the signer, which follows this log and reported its build.

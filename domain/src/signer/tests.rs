@@ -6,7 +6,12 @@ use super::*;
 use crate::{Bytes, Digest, reasons, tests::scenario::given};
 
 fn enrolled() -> Enrolled {
-    Enrolled { running: None, identity_key: Bytes(vec![1; 32]), offline: false }
+    Enrolled {
+        running: None,
+        identity_key: Bytes(vec![1; 32]),
+        offline: false,
+        simulated_air_gap: false,
+    }
 }
 
 fn report() -> BuildReport {

@@ -10,7 +10,7 @@ use strongroom_domain::{
     Command, ErrorCode, KeyId, Network, ProposalId, Refusal, SignerId, WalletId,
     governance::{GovernanceConfig, SignerChange, SignerConnectivity},
     key::{Joining, KeyChange},
-    proposal::Subject,
+    proposal::{ExtendWallet, Subject},
     reasons,
     wallet::Tier,
 };
@@ -115,6 +115,32 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
     };
     ledger.refused(on(Network::TRON_NILE), ErrorCode::WalletTier);
     ledger.execute(on(Network::ETHEREUM_DEV)).unwrap();
+}
+
+#[test]
+fn a_simulated_air_gap_never_guards_real_funds() {
+    let mut ledger =
+        institution(&[], |config| config.signers[3].link = SignerConnectivity::SimulatedAirGap);
+    ledger.generate_key(token_plan(), 0x90);
+    let on = |network, tier| Command::CreateWallet {
+        wallet: WALLET,
+        network,
+        key: TOKEN_KEY,
+        tier,
+        user: INITIATOR,
+    };
+    let expected = reasons::air_gap_simulated(signer(4), Network::ETHEREUM);
+    for tier in [Tier::Hot, Tier::Warm, Tier::Cold] {
+        let refused = ledger.execute(on(Network::ETHEREUM, tier)).map(drop).unwrap_err();
+        assert_eq!(refused.reason, expected);
+    }
+    ledger.execute(on(Network::ETHEREUM_DEV, Tier::Cold)).unwrap();
+
+    let subject =
+        Subject::ExtendWallet(ExtendWallet { wallet: WALLET, network: Network::ETHEREUM });
+    let (proposal, expires_at) = (proposal_id(1), ledger.in_an_hour());
+    let extend = Command::Propose { proposal, subject, initiator: INITIATOR, expires_at };
+    assert_eq!(ledger.execute(extend).map(drop).unwrap_err().reason, expected);
 }
 
 #[test]

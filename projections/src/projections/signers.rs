@@ -31,6 +31,10 @@ pub static SIGNERS: Projection = Projection {
             "offline",
             "Whether the signer is air-gapped, so that custodians carry the log to it.",
         ),
+        Column::boolean(
+            "simulated_air_gap",
+            "Whether its air gap is only simulated, which bars it from wallets with real funds.",
+        ),
         Column::one_of(
             "state",
             &["enrolled", "active", "unreachable"],
@@ -119,8 +123,8 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::Enrolled(enrolled) => {
             rows.insert(json!({
                 "signer": id, "identity_key": enrolled.identity_key,
-                "offline": enrolled.offline, "state": "enrolled",
-                "retired": false, "changed_at": logged.time,
+                "offline": enrolled.offline, "simulated_air_gap": enrolled.simulated_air_gap,
+                "state": "enrolled", "retired": false, "changed_at": logged.time,
             }))?;
             enrolled.running.as_ref().map_or(Ok(()), |running| set_running(rows, id, running))
         }

@@ -6,7 +6,7 @@ use super::{prelude::*, rotate::describe_wallet};
 use crate::{
     Network, WalletId,
     approval_message::policy::describe_rule,
-    decision::check_quorum_order,
+    decision::{check_air_gaps, check_quorum_order},
     key,
     wallet::{self, ActiveWallet, Created, SiblingLinked},
 };
@@ -28,6 +28,8 @@ impl ProposalAction for ExtendWallet {
             return ErrorCode::WalletState
                 .refuse(reasons::sibling_not_extendable(sibling.original));
         }
+        let signers = state.key(original.key).existing()?.all_signers();
+        check_air_gaps(state.governance.in_force()?, self.network, &signers)?;
         check_network(state, original, self.network)?;
         check_quorum_order(state, self.network)?;
         let id = self.wallet.sibling(self.network);

@@ -83,6 +83,9 @@ fn enrollment_message(enrollment: &Enrollment) -> Message {
         SignerConnectivity::Offline => {
             ("ENROLL AN OFFLINE SIGNER that may hold keys, and that custodians visit", None)
         }
+        SignerConnectivity::SimulatedAirGap => {
+            ("ENROLL A SIGNER WITH A SIMULATED AIR GAP, for test networks only", None)
+        }
     };
     Message::default()
         .line(title)

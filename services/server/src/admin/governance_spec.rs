@@ -195,6 +195,8 @@ pub(crate) struct SignerKeys {
     identity_key: Bytes,
     running: Option<SignerBuild>,
     witness_key: Option<Bytes>,
+    #[serde(default)]
+    simulated_air_gap: bool,
 }
 
 /// The log's public keys.
@@ -275,7 +277,7 @@ fn read_enrollment(path: &Path) -> Result<Enrollment> {
     Ok(Enrollment {
         id: file.signer,
         identity_key: file.identity_key,
-        link: SignerConnectivity::new(file.witness_key),
+        link: SignerConnectivity::new(file.witness_key, file.simulated_air_gap),
         label: Some(file.name),
         running: file.running,
     })

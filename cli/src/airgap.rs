@@ -23,8 +23,8 @@ use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::terminal_size;
 use strongroom_terminal::{CliOutput, ProgressMeter, cant_write, counted};
 use strongroom_transport::{
-    MEDIUM_FILE,
     codes::{Content, Scan, check_size, show, until_enter},
+    media::log_file,
 };
 
 use crate::{fields::Fields as _, lookup::SIGNER, session::Session};
@@ -104,7 +104,7 @@ impl AirgapExport {
             self.write(session, Path::new("QR codes"), &mut data)?;
             return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
         };
-        let path = directory.join(MEDIUM_FILE);
+        let path = directory.join(log_file(session.find(&SIGNER, &self.signer)?));
         let failed = |source| cant_write(&path, source);
         let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
         let written = self

@@ -144,7 +144,8 @@ enum ShareCommand {
 enum AirgapCommand {
     /// Run an offline signing session.
     ///
-    /// It imports the log, and shows the responses as QR codes. Requires two custodians.
+    /// It imports the log, and shows the responses as QR codes or writes them to a file. Requires
+    /// two custodians.
     #[command(after_help = "Example:\n  \
         strongroom-signer airgap sign --data /media/signer --in /media/usb")]
     Sign(console::airgap::Arguments),

@@ -13,15 +13,17 @@ use std::{
 };
 
 use strongroom_domain::{
-    Digest,
+    Digest, UserId,
     governance::{LogPin, TlsPublicKey},
 };
-use strongroom_secrets::read_secret;
+use strongroom_secrets::{Secret, hd::SeedPhrase, read_secret};
 use strongroom_signer::{
+    airgap::custodians::{Custodian, new_passphrase, seal_for_custodians},
     config::Config,
     identity::{Enrollment, Identity},
     transport::PinnedServers,
 };
+use uuid::Uuid;
 
 const PASSPHRASE: &str = "canary-passphrase-7f3a";
 
@@ -96,10 +98,73 @@ fn only_the_servers_key_can_be_pinned_again() {
     let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
     let renewed = TlsPublicKey([3; 32]);
     assert!(succeeds(&["init", "zurich-1"]));
+    assert!(!succeeds(&["trust", &pin.genesis.to_string()]), "the server's key is missing");
     assert!(succeeds(&["trust", &pin.to_string()]));
     assert!(succeeds(&["trust", "--server", &renewed.to_string()]));
     assert_eq!(servers.read().unwrap(), [pin.server, renewed]);
     assert!(succeeds(&["trust", "--server", &renewed.to_string(), "--only"]));
     assert!(!succeeds(&["trust", &pin.to_string()]));
     assert_eq!(servers.read().unwrap(), [renewed]);
+}
+
+/// Runs the binary in `home` with `--data data`, and types `typed`. Returns its output, as an error
+/// if it fails.
+fn run_air_gapped(home: &Path, arguments: &str, typed: &str) -> Result<String, String> {
+    fs::write(home.join("typed"), typed).unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_strongroom-signer"))
+        .args(arguments.split(' '))
+        .args(["--data", "data"])
+        .current_dir(home)
+        .stdin(fs::File::open(home.join("typed")).unwrap())
+        .output()
+        .unwrap();
+    if output.status.success() { Ok(output_text(&output)) } else { Err(output_text(&output)) }
+}
+
+#[test]
+fn a_session_checks_its_media_before_custodians_unlock_the_signer() {
+    let directory = tempfile::tempdir().unwrap();
+    let home = directory.path();
+    let [first, second] = [1, 2].map(Uuid::from_u128);
+    let init = format!("init oslo --simulated-air-gap --custodian {first} --custodian {second}");
+    let typed = format!("random-key:{:064x}\n", 1).repeat(4);
+    run_air_gapped(home, &format!("{init} --restore"), &typed).unwrap_err();
+    run_air_gapped(home, &format!("{init} --out oslo.json"), &typed).unwrap();
+    let enrollment: Enrollment =
+        serde_json::from_slice(&fs::read(home.join("oslo.json")).unwrap()).unwrap();
+    assert!(enrollment.simulated_air_gap);
+
+    let missing = run_air_gapped(home, "airgap sign --in .", "").unwrap_err();
+    assert!(missing.contains("SIMULATED") && missing.contains("airgap export"), "{missing}");
+    fs::write(home.join(format!("log-{}.jsonl", enrollment.signer)), "").unwrap();
+    let unwritable = run_air_gapped(home, "airgap sign --in . --out oslo.json", "").unwrap_err();
+    assert!(unwritable.contains("nothing was signed"), "{unwritable}");
+}
+
+#[test]
+fn editing_the_enrollment_does_not_lift_an_air_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let home = directory.path();
+    let data = home.join("data");
+    let passphrase = new_passphrase();
+    let mnemonic = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
+    let real = Identity::create_offline(&data, "oslo", &passphrase, &mnemonic).unwrap();
+    let key = format!("random-key:{:064x}", 1);
+    let custodians = [1, 2].map(|number| Custodian {
+        id: UserId(Uuid::from_u128(number)),
+        passphrase: Secret::new(key.clone().into_bytes()),
+    });
+    seal_for_custodians(&data, &passphrase, &custodians).unwrap();
+    run_air_gapped(home, &format!("trust {}", Digest([1; 32])), "").unwrap();
+
+    let edited = Enrollment { simulated_air_gap: true, ..real };
+    fs::write(data.join("enrollment.json"), serde_json::to_vec(&edited).unwrap()).unwrap();
+    let unlock = format!("1\n{key}\n2\n{key}\n");
+    for (command, typed) in [
+        ("airgap sign --scan".to_owned(), format!("\n{unlock}004417\n")),
+        (format!("airgap custodians --custodian {}", custodians[0].id), unlock),
+    ] {
+        let refused = run_air_gapped(home, &command, &typed).unwrap_err();
+        assert!(refused.contains("tampered with"), "{refused}");
+    }
 }

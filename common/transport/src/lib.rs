@@ -31,14 +31,12 @@
 //! - [`connecting_with_certificate`], [`listening_with_certificate`] and [`anonymous`]: TLS with
 //!   third-party software.
 //! - [`codes`]: QR codes.
+//! - [`media`]: the files on removable media.
 
 pub mod codes;
 mod frame;
+pub mod media;
 mod tls;
-
-/// The name of the file that carries the log to an air-gapped signer on removable media. Each line
-/// is a request with log entries or a checkpoint.
-pub const MEDIUM_FILE: &str = "log-for-signer.jsonl";
 
 pub use frame::{Frame, FrameDecoder, HEADER, MAX_BODY, TooLong, encode};
 pub use tls::{

@@ -2,11 +2,12 @@
 //!
 //! `strongroom-signer airgap sign` runs an offline signing session: two *custodians* unlock the signer
 //! with their passphrases, import the event log from removable media or QR codes, and carry its
-//! responses away as QR codes. `strongroom-signer airgap custodians` replaces the custodians, and [`init`]
-//! creates the signer. All of them refuse to run while a network interface is up.
+//! responses away as QR codes or a file. `strongroom-signer airgap custodians` replaces the custodians,
+//! and [`init`] creates the signer. All of them refuse to run while a network interface is up, unless
+//! the signer was created with a simulated air gap.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{BufRead, BufReader, Cursor, Write, stdin, stdout},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
@@ -15,7 +16,9 @@ use std::{
 use clap::Args;
 use strongroom_domain::{Timestamp, UserId, policy::Label, signer::OfflineSessionCompleted};
 use strongroom_keystore::{HsmConfig, KeyStores};
-use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
+use strongroom_secrets::{
+    IfExists, NoEcho, Sealer, Secret, hd::check_words, terminal_size, write_durably,
+};
 use strongroom_shards::typing;
 use strongroom_signer::{
     airgap::{
@@ -29,14 +32,14 @@ use strongroom_signer::{
         seed::{self, SeedSource},
     },
     handlers::{OfflineSessionError, SessionAttendees, Signer, SignerParts},
-    identity::{Enrollment, Identity},
+    identity::{ENROLLMENT_FILE, Enrollment, Identity},
 };
 use strongroom_transport::{
-    MEDIUM_FILE,
     codes::{CodeError, Content, Scan, check_size, show, until_enter},
+    media::{log_file, responses_file},
 };
 
-use super::now;
+use super::{now, read_file};
 use crate::{BoxError, pinned_genesis};
 
 #[derive(Args)]
@@ -50,6 +53,10 @@ pub(crate) struct Arguments {
     /// Read QR codes from standard input instead, from a handheld scanner or `zbarcam --raw`
     #[arg(long, conflicts_with = "medium")]
     scan: bool,
+    /// Write the responses to a file in this directory, instead of showing QR codes. Media that
+    /// leave the host can carry more than you see
+    #[arg(long, value_name = "DIRECTORY")]
+    out: Option<PathBuf>,
     /// A file with the keys of `signer.toml`'s `[hsm]` table, without that header, if keys are in an HSM
     #[arg(long, value_name = "FILE")]
     hsm: Option<PathBuf>,
@@ -87,23 +94,64 @@ fn require_no_network() -> Result<(), BoxError> {
     Err(reason.into())
 }
 
-/// Creates an air-gapped signer that any two of `custodians` can unlock.
+/// Fails if the host has a network. If the air gap is simulated, it prints a warning instead.
+fn check_air_gap(is_simulated: bool) -> Result<(), BoxError> {
+    if !is_simulated {
+        return require_no_network();
+    }
+    let warning = "SIMULATED AIR GAP: this host may have a network. If this signer guards real \
+                   funds, stop now.";
+    Ok(writeln!(stdout(), "{warning}")?)
+}
+
+/// Reads the signer's enrollment, which isn't authenticated until [`open_identity`] accepts it.
+pub(super) fn read_enrollment(data: &Path) -> Result<Enrollment, BoxError> {
+    let path = data.join(ENROLLMENT_FILE);
+    serde_json::from_slice(&read_file(&path)?)
+        .map_err(|error| format!("{}: {error}", path.display()).into())
+}
+
+/// Decrypts the signer's identity, and fails if it contradicts `enrollment`, which has decided
+/// whether the host may have a network.
+fn open_identity(
+    data: &Path,
+    enrollment: &Enrollment,
+    passphrase: &Secret,
+) -> Result<(Identity, Sealer), BoxError> {
+    let (identity, sealer) = Identity::open(data, passphrase)?;
+    if !identity.matches(enrollment) {
+        let reason = format!(
+            "{} doesn't match the signer's sealed identity, so this host was tampered with: \
+             power it off, and call a security officer",
+            data.join(ENROLLMENT_FILE).display()
+        );
+        return Err(reason.into());
+    }
+    Ok((identity, sealer))
+}
+
+/// Creates an air-gapped signer that any two of `custodians` can unlock. Without a `source` for its
+/// mnemonic, it has none, and its air gap is simulated.
 pub(crate) fn init(
     data: &Path,
     name: &str,
     custodians: &[UserId],
-    source: SeedSource,
+    source: Option<SeedSource>,
 ) -> Result<Enrollment, BoxError> {
-    require_no_network()?;
+    check_air_gap(source.is_none())?;
     let mut input = stdin().lock();
     let mut out = stdout();
     let screen = &mut Screen::new(&mut input, &mut out);
     let custodians = new_custodians(custodians, screen)?;
-    let alternate_screen = typing::AlternateScreen::open()?;
-    let mnemonic = seed::mnemonic(source, screen)?;
-    drop(alternate_screen);
     let passphrase = new_passphrase();
-    let enrollment = Identity::create_offline(data, name, &passphrase, &mnemonic)?;
+    let enrollment = if let Some(source) = source {
+        let alternate_screen = typing::AlternateScreen::open()?;
+        let mnemonic = seed::mnemonic(source, screen)?;
+        drop(alternate_screen);
+        Identity::create_offline(data, name, &passphrase, &mnemonic)?
+    } else {
+        Identity::create_simulated(data, name, &passphrase)?
+    };
     seal_for_custodians(data, &passphrase, &custodians)?;
     Ok(enrollment)
 }
@@ -111,12 +159,14 @@ pub(crate) fn init(
 /// Has two current custodians unlock the signer, and replaces the custodians with those in
 /// `arguments`.
 pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), BoxError> {
-    require_no_network()?;
+    let enrollment = read_enrollment(&arguments.data)?;
+    check_air_gap(enrollment.simulated_air_gap)?;
     let mut input = stdin().lock();
     let mut out = stdout();
     let screen = &mut Screen::new(&mut input, &mut out);
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
+    open_identity(&arguments.data, &enrollment, &passphrase)?;
     let successors = new_custodians(&arguments.custodians, screen)?;
     replace_custodians(&arguments.data, &passphrase, &successors)?;
     screen.print_line("From now on only these custodians can unlock this signer.")?;
@@ -174,9 +224,17 @@ fn choose_custodian(
     Ok(Custodian { id, passphrase: prompt_passphrase(screen, "Your passphrase:")? })
 }
 
-/// Runs an offline signing session, from unlocking the signer to showing its responses.
+/// Runs an offline signing session, from unlocking the signer to handing over its responses.
 pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
-    require_no_network()?;
+    let enrollment = read_enrollment(&arguments.data)?;
+    check_air_gap(enrollment.simulated_air_gap)?;
+    let export =
+        arguments.medium.as_deref().map(|path| open_export(path, &enrollment)).transpose()?;
+    if let Some(directory) = &arguments.out {
+        check_writable(directory, &enrollment).map_err(|error| {
+            format!("can't write to {}, so nothing was signed: {error}", directory.display())
+        })?;
+    }
     let mut input = stdin().lock();
     let mut out = stdout();
     let screen = &mut Screen::new(&mut input, &mut out);
@@ -184,16 +242,18 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
     let seal = Label::try_from(screen.prompt("Number on the seed bag:")?.to_string())?;
-    let signer = open_signer(arguments, &passphrase)?;
-    let medium: Box<dyn BufRead> = match &arguments.medium {
-        Some(path) => Box::new(BufReader::new(File::open(medium_file(path))?)),
+    let signer = open_signer(arguments, &enrollment, &passphrase)?;
+    let medium: Box<dyn BufRead> = match export {
+        Some(file) => Box::new(BufReader::new(file)),
         None => Box::new(Cursor::new(scan_codes(screen)?)),
     };
     let custodians = [first.id, second.id].into();
     let completed_session = read_log(&signer, medium, screen).and_then(|()| {
         // Check again: the medium may have been plugged in since, and a USB stick can also be a
         // network adapter.
-        require_no_network()?;
+        if !enrollment.simulated_air_gap {
+            require_no_network()?;
+        }
         match signer.run_offline_session(SessionAttendees { custodians, seal }, screen) {
             Err(OfflineSessionError::Refused(refusal)) => {
                 Err(signer.render_refusal(&refusal).into())
@@ -205,10 +265,12 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     let closed = signer.close();
     let completed_session = completed_session?;
     closed?;
-    screen.print_line(&format!(
-        "\nOffline session {} is over. Scan its responses next.",
-        completed_session.number
-    ))?;
+    screen.print_line(&format!("\nOffline session {} is over.", completed_session.number))?;
+    if let Some(directory) = &arguments.out {
+        return write_responses(directory, &completed_session, screen);
+    }
+    screen
+        .print_line("Next, on a connected host: zbarcam --raw | strongroom signer airgap import")?;
     // `show_responses` also reads standard input, and would deadlock on this lock.
     drop(input);
     show_responses(&completed_session)
@@ -237,13 +299,17 @@ fn confirm_time(screen: &mut Screen<'_>) -> Result<(), BoxError> {
     }
 }
 
-fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, BoxError> {
+fn open_signer(
+    arguments: &Arguments,
+    enrollment: &Enrollment,
+    passphrase: &Secret,
+) -> Result<Signer, BoxError> {
     let data = &arguments.data;
     let genesis = pinned_genesis(data)?;
-    let (identity, sealer) = Identity::open(data, passphrase)?;
+    let (identity, sealer) = open_identity(data, enrollment, passphrase)?;
     let hsm = match &arguments.hsm {
         Some(path) => {
-            let mut config = toml::from_str::<HsmConfig>(&std::fs::read_to_string(path)?)?;
+            let mut config = toml::from_str::<HsmConfig>(&fs::read_to_string(path)?)?;
             config.below(path.parent().unwrap_or(path));
             Some(config)
         }
@@ -255,8 +321,36 @@ fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Box
     Ok(Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })?)
 }
 
-fn medium_file(path: &Path) -> PathBuf {
-    if path.is_dir() { path.join(MEDIUM_FILE) } else { path.to_owned() }
+/// Opens the file at `path` or, if that is a directory, this signer's export in it.
+fn open_export(path: &Path, enrollment: &Enrollment) -> Result<File, BoxError> {
+    let signer = enrollment.signer;
+    let file = if path.is_dir() { path.join(log_file(signer)) } else { path.to_owned() };
+    File::open(&file).map_err(|error| {
+        let export = format!("strongroom signer airgap export {signer} --out DIRECTORY");
+        format!("can't read {}: {error}. Write it with: {export}", file.display()).into()
+    })
+}
+
+/// Creates `directory` and a trial file in it. Earlier responses stay, in case this session fails.
+fn check_writable(directory: &Path, enrollment: &Enrollment) -> Result<(), BoxError> {
+    fs::create_dir_all(directory)?;
+    let trial = directory.join(format!(".trial-{}", enrollment.signer));
+    write_durably(&trial, b"\n", IfExists::Replace)?;
+    Ok(fs::remove_file(trial)?)
+}
+
+/// Writes the responses over those of the signer's previous session, which they supersede.
+fn write_responses(
+    directory: &Path,
+    completed_session: &OfflineSessionCompleted,
+    screen: &mut Screen<'_>,
+) -> Result<(), BoxError> {
+    let path = directory.join(responses_file(completed_session.signer));
+    write_durably(&path, &serde_json::to_vec(completed_session)?, IfExists::Replace)
+        .map_err(|error| format!("{error}. Run the session again with other media"))?;
+    screen.print_line(&format!("Wrote its responses to {}.", path.display()))?;
+    let import = format!("strongroom signer airgap import {}", directory.display());
+    Ok(screen.print_line(&format!("Next, on a connected host: {import}"))?)
 }
 
 /// Reads scanned QR codes from the input until the export is complete.

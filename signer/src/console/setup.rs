@@ -14,7 +14,7 @@ use std::{
 use clap::Args;
 use serde_json::json;
 use strongroom_domain::{
-    UserId,
+    Digest, TextError, UserId,
     governance::{LogPin, TlsPublicKey},
 };
 use strongroom_secrets::{IfExists, Secret, make_private_directory, write_durably};
@@ -65,6 +65,14 @@ pub(crate) struct InitArguments {
     /// For an air-gapped signer: restore it from its mnemonic, entered interactively
     #[arg(long, requires = "data")]
     restore: bool,
+    /// For demos and tests: create an air-gapped signer that runs on a host with a network. This is
+    /// permanent. It has no mnemonic, and no wallet with real funds accepts it
+    #[arg(long, requires = "data", conflicts_with_all = ["dice", "restore"])]
+    simulated_air_gap: bool,
+    /// The enrollment file to create. Defaults to NAME.enrollment, or to a QR code for an air-gapped
+    /// signer
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
 }
 
 impl InitArguments {
@@ -76,9 +84,10 @@ impl InitArguments {
 #[derive(Args)]
 pub(crate) struct PinArguments {
     /// The pin that `strongroom-server genesis apply` printed. Get it from the initial approvers,
-    /// not through the server
+    /// not through the server. An air-gapped signer needs only the genesis hash, before the colon
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
-    pin: Option<LogPin>,
+    #[arg(value_parser = parse_pin)]
+    pin: Option<GivenPin>,
     /// Trust a new TLS key for the server. Older keys remain valid until the server connects with
     /// this one. Works while the signer runs
     #[arg(long, value_name = "KEY")]
@@ -90,30 +99,55 @@ pub(crate) struct PinArguments {
     directory: SignerDirectory,
 }
 
-/// Runs `init`. It creates the enrollment file first, so that it never generates an identity whose
-/// enrollment file can't be written.
+/// A [`LogPin`] that may lack the server's key, because no server connects to an air-gapped signer.
+#[derive(Clone, Copy)]
+struct GivenPin {
+    genesis: Digest,
+    server: Option<TlsPublicKey>,
+}
+
+fn parse_pin(text: &str) -> Result<GivenPin, TextError> {
+    if let Ok(genesis) = text.parse::<Digest>() {
+        return Ok(GivenPin { genesis, server: None });
+    }
+    let pin: LogPin = text.parse()?;
+    Ok(GivenPin { genesis: pin.genesis, server: Some(pin.server) })
+}
+
+/// Runs `init`.
 pub(crate) fn init(arguments: &InitArguments, printer: ResultPrinter) -> Result<(), BoxError> {
+    check_name(&arguments.name)?;
     if let Some(data) = &arguments.data {
         return init_air_gapped(arguments, data);
     }
-    check_name(&arguments.name)?;
-    let path = format!("{}.enrollment", arguments.name);
-    // A run that failed after switching to the signer's user couldn't remove its empty enrollment
-    // file.
-    if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
-        fs::remove_file(&path)?;
-    }
-    let enrollment_file =
-        File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
-    let fingerprint = create_signer(arguments, enrollment_file).inspect_err(|_| {
-        // Report the original error, not a failed cleanup.
-        let _ = fs::remove_file(&path);
-    })?;
+    let path =
+        arguments.out.clone().unwrap_or_else(|| format!("{}.enrollment", arguments.name).into());
+    let fingerprint = with_enrollment_file(&path, |file| create_signer(arguments, file))?;
+    let path = path.display().to_string();
     let text = format!(
         "enrollment file: {path}\nfingerprint: {fingerprint}\n\
          Give the enrollment file to the server's operator and the security officers, and tell the approvers its fingerprint by telephone."
     );
     printer.print(&json!({ "enrollment_file": path, "fingerprint": fingerprint }), &text)
+}
+
+/// Creates the enrollment file before it calls `create`, so that no identity is generated whose
+/// enrollment can't be written.
+fn with_enrollment_file<T>(
+    path: &Path,
+    create: impl FnOnce(File) -> Result<T, BoxError>,
+) -> Result<T, BoxError> {
+    // A run that was interrupted, or that failed after switching to the signer's user, couldn't
+    // remove its empty enrollment file.
+    if fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() == 0) {
+        fs::remove_file(path)?;
+    }
+    let file = File::create_new(path)
+        .map_err(|error| format!("can't create {}: {error}", path.display()))?;
+    create(file).inspect_err(|_| {
+        // Report the original error, not a failed cleanup.
+        let _ = fs::remove_file(path);
+    })
 }
 
 fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxError> {
@@ -122,13 +156,26 @@ fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxErro
         (false, true) => SeedSource::Dice,
         (false, false) => SeedSource::Host,
     };
-    let enrollment = super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
-    create_records(data)?;
-    writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
-    writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
+    let source = (!arguments.simulated_air_gap).then_some(source);
+    let create = || -> Result<String, BoxError> {
+        let enrollment = super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
+        create_records(data)?;
+        writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
+        writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
+        writeln!(stderr(), "Next: strongroom-signer trust --data {} GENESIS_HASH", data.display())?;
+        Ok(serde_json::to_string(&enrollment)?)
+    };
+    if let Some(path) = &arguments.out {
+        return with_enrollment_file(path, |mut file| {
+            writeln!(file, "{}", create()?)?;
+            file.sync_all()?;
+            let enroll = format!("strongroom signer enroll {}", path.display());
+            Ok(writeln!(stderr(), "Then, on a connected host: {enroll}")?)
+        });
+    }
+    let enrollment = create()?;
     if stdout().is_terminal() {
-        // Data leaves an air-gapped host only as QR codes, never on storage media.
-        writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
+        writeln!(stdout(), "{}", draw(&enrollment, LARGEST)?)?;
     }
     Ok(())
 }
@@ -248,7 +295,7 @@ pub(crate) fn pin(arguments: &PinArguments, printer: ResultPrinter) -> Result<()
 
 /// Stores the initial pin. This is allowed only once, so that an old pin can't reinstate a revoked
 /// server key.
-fn pin_log(data: &Path, pin: LogPin, printer: ResultPrinter) -> Result<(), BoxError> {
+fn pin_log(data: &Path, pin: GivenPin, printer: ResultPrinter) -> Result<(), BoxError> {
     let genesis_file = data.join(GENESIS_FILE);
     if genesis_file.try_exists()? {
         let genesis = pinned_genesis(data)?;
@@ -258,11 +305,18 @@ fn pin_log(data: &Path, pin: LogPin, printer: ResultPrinter) -> Result<(), BoxEr
         );
         return Err(reason.into());
     }
-    PinnedServers::new(data).replace(pin.server)?;
+    let text = if let Some(server) = pin.server {
+        PinnedServers::new(data).replace(server)?;
+        LogPin { genesis: pin.genesis, server }.to_string()
+    } else if super::airgap::read_enrollment(data)?.link.is_none() {
+        pin.genesis.to_string()
+    } else {
+        return Err("a connected signer needs the whole pin: GENESIS:SERVER".into());
+    };
     // Write this last, because systemd starts the signer when the file appears. After a crash
     // before this point, the command can be rerun.
     write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
-    printer.print(&json!({ "pin": pin.to_string() }), &format!("pinned {pin}"))
+    printer.print(&json!({ "pin": text }), &format!("pinned {text}"))
 }
 
 /// Trusts a new server TLS key. With `is_only`, also revokes all others.

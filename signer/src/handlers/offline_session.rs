@@ -219,6 +219,10 @@ impl Signer {
             let reason = reasons::signer_not_listed_as_air_gapped();
             return refuse(ErrorCode::OfflineSessionInvalid, reason);
         }
+        // An enrollment file can be edited on its way to the log, but the sealed identity can't.
+        if governance.has_simulated_air_gap(self.id) != self.identity.has_simulated_air_gap() {
+            return refuse(ErrorCode::OfflineSessionInvalid, reasons::signer_air_gap_misstated());
+        }
         for custodian in custodians {
             governance.may(*custodian, &[Role::KeyCustodian])?;
         }

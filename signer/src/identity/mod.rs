@@ -42,6 +42,8 @@ pub const ENROLLMENT_FILE: &str = "enrollment.json";
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
 const SEED_BYTES: usize = 64;
+/// Follows the sealed seed of a signer whose air gap is simulated.
+const SIMULATED_MARK: &[u8] = b"simulated";
 
 /// The public part of a signer's identity, for the governance configuration and the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +57,9 @@ pub struct Enrollment {
     /// The build that wrote the file. Excluded from the fingerprint, which therefore survives
     /// upgrades.
     pub running: Option<SignerBuild>,
+    /// A public copy of [`Identity::has_simulated_air_gap`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub simulated_air_gap: bool,
     /// The additional key of a connected signer. `None` for an air-gapped one.
     #[serde(flatten)]
     pub link: Option<Link>,
@@ -68,6 +73,7 @@ impl Enrollment {
             "id": self.signer,
             "identity_key": self.identity_key,
             "witness_key": link.map(|link| &link.witness_key),
+            "simulated_air_gap": self.simulated_air_gap,
         }))?;
         Ok(enrollment.fingerprint())
     }
@@ -113,6 +119,7 @@ pub struct Identity {
     witness: SigningKey,
     /// For an air-gapped signer, the BIP 39 seed from which all its keys are derived.
     seed: Option<Secret>,
+    simulated_air_gap: bool,
 }
 
 #[cfg(test)]
@@ -145,6 +152,7 @@ impl Identity {
             identity_key: SigningKey::generate(&mut OsRng),
             witness: SigningKey::generate(&mut OsRng),
             seed: None,
+            simulated_air_gap: false,
         };
         let link = Link { witness_key: hex::encode(identity.witness_key()) };
         identity.store(directory, name, source, Some(link))
@@ -160,14 +168,27 @@ impl Identity {
     ) -> Result<Enrollment, IdentityError> {
         check_name(name)?;
         // The BIP 39 passphrase is empty, so the mnemonic alone restores the keys.
-        let identity = Self::from_seed(mnemonic.seed(&SecretText::new(String::new())));
+        let identity = Self::from_seed(mnemonic.seed(&SecretText::new(String::new())), false);
         let identity =
             identity.ok_or_else(|| IdentityError::Malformed { path: directory.join(FILE) })?;
         identity.store(directory, name, &KeySource::passphrase(passphrase), None)
     }
 
+    /// Like [`Identity::create_offline`], but the air gap is only simulated. The seed has no
+    /// mnemonic, so it can't be restored as a real air-gapped signer or as an external cosigner.
+    pub fn create_simulated(
+        directory: &Path,
+        name: &str,
+        passphrase: &Secret,
+    ) -> Result<Enrollment, IdentityError> {
+        check_name(name)?;
+        let identity = Self::from_seed(Secret::random(SEED_BYTES), true)
+            .ok_or_else(|| IdentityError::Malformed { path: directory.join(FILE) })?;
+        identity.store(directory, name, &KeySource::passphrase(passphrase), None)
+    }
+
     /// Derives an air-gapped signer's keys from its seed (SLIP-10).
-    fn from_seed(seed: Secret) -> Option<Self> {
+    fn from_seed(seed: Secret, simulated_air_gap: bool) -> Option<Self> {
         // These indices must never change: the same mnemonic must keep yielding the same keys.
         let key = |number: u32| ed25519_key(&seed, &[number]);
         let identity_key = SigningKey::from_bytes(key(0)?.expose().first_chunk::<32>()?);
@@ -177,6 +198,7 @@ impl Identity {
             identity_key,
             witness: SigningKey::from_bytes(key(2)?.expose().first_chunk::<32>()?),
             seed: Some(seed),
+            simulated_air_gap,
         })
     }
 
@@ -199,6 +221,7 @@ impl Identity {
             name: name.to_owned(),
             identity_key: hex::encode(self.identity_key()),
             running,
+            simulated_air_gap: self.simulated_air_gap,
             link,
         };
         let mut json = serde_json::to_vec_pretty(&enrollment)?;
@@ -278,6 +301,17 @@ impl Identity {
         self.seed.as_ref()
     }
 
+    /// Returns whether this signer holds offline sessions on a host that may have a network. This
+    /// is sealed with its seed, and never changes.
+    pub const fn has_simulated_air_gap(&self) -> bool {
+        self.simulated_air_gap
+    }
+
+    /// Returns whether `enrollment` has this signer's ID, and is truthful about a simulated air gap.
+    pub fn matches(&self, enrollment: &Enrollment) -> bool {
+        self.signer == enrollment.signer && self.simulated_air_gap == enrollment.simulated_air_gap
+    }
+
     /// Returns the signer's TLS configuration, in which the identity key signs the handshakes. A
     /// client can connect only if `is_pinned` accepts its key.
     ///
@@ -296,20 +330,22 @@ impl Identity {
     }
 
     /// Serializes the secrets: ID (16 bytes) ‖ identity key seed (32) ‖ witness
-    /// key seed (32). For an air-gapped signer, only the BIP 39 seed.
+    /// key seed (32). For an air-gapped signer, its seed (64) and any [`SIMULATED_MARK`].
     fn to_secret(&self) -> Secret {
         if let Some(seed) = &self.seed {
-            return Secret::new(seed.expose().to_vec());
+            let mark: &[u8] = if self.simulated_air_gap { SIMULATED_MARK } else { &[] };
+            return Secret::new([seed.expose(), mark].concat());
         }
         let parts: [&[u8]; 3] =
             [self.signer.as_bytes(), self.identity_key.as_bytes(), self.witness.as_bytes()];
         Secret::new(parts.concat())
     }
 
-    /// Parses the output of [`Self::to_secret`], distinguishing the two formats by length.
+    /// Parses the output of [`Self::to_secret`], distinguishing the formats by length.
     fn from_secret(secret: &[u8]) -> Option<Self> {
-        if secret.len() == SEED_BYTES {
-            return Self::from_seed(Secret::new(secret.to_vec()));
+        let (seed, mark) = secret.split_at_checked(SEED_BYTES)?;
+        if mark.is_empty() || mark == SIMULATED_MARK {
+            return Self::from_seed(Secret::new(seed.to_vec()), !mark.is_empty());
         }
         let (signer, rest) = secret.split_first_chunk::<16>()?;
         let (identity_key, rest) = rest.split_first_chunk::<32>()?;
@@ -319,6 +355,7 @@ impl Identity {
             identity_key: SigningKey::from_bytes(identity_key),
             witness: SigningKey::from_bytes(witness),
             seed: None,
+            simulated_air_gap: false,
         })
     }
 }

@@ -36,9 +36,10 @@ pub fn enrollment(file: &identity::Enrollment) -> Enrollment {
     Enrollment {
         id: SignerId(file.signer),
         identity_key: file.identity_key.parse().unwrap(),
-        link: file.link.as_ref().map_or(SignerConnectivity::Offline, |link| {
-            SignerConnectivity::Connected { witness_key: link.witness_key.parse().unwrap() }
-        }),
+        link: SignerConnectivity::new(
+            file.link.as_ref().map(|link| link.witness_key.parse().unwrap()),
+            file.simulated_air_gap,
+        ),
         label: None,
         running: None,
     }

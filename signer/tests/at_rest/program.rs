@@ -16,6 +16,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use strongroom_secrets::{Secret, hd::SeedPhrase};
+use strongroom_signer::identity::Identity;
+
 use super::{vault::TestVault, write_private};
 
 /// A distinctive value that the tests search for in output, memory and core dumps.
@@ -253,10 +256,12 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
 fn an_offline_signer_refuses_a_networked_host_before_prompting() {
     let home = Home::new();
     let custodian = "00000000-0000-7000-8000-000000000001";
+    let mnemonic = SeedPhrase::from_entropy(&Secret::random(32)).unwrap();
+    Identity::create_offline(&home.path("oslo"), "oslo", &Secret::random(32), &mnemonic).unwrap();
     for words in [
         &["init", "zurich", "--data", "data", "--custodian", custodian][..],
-        &["airgap", "sign", "--data", "data", "--in", "medium"],
-        &["airgap", "custodians", "--data", "data", "--custodian", custodian],
+        &["airgap", "sign", "--data", "oslo", "--in", "medium"],
+        &["airgap", "custodians", "--data", "oslo", "--custodian", custodian],
     ] {
         let refused = home.command(words).output().unwrap();
         assert!(!refused.status.success());

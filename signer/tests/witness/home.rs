@@ -104,7 +104,8 @@ impl SignerHome {
         self.directory = directory;
     }
 
-    fn create(
+    /// Creates a signer with `identity`, and a log that has the enrollment that it returns.
+    pub(crate) fn create(
         identity: fn(&Path, &str, &Secret) -> Result<Enrollment, IdentityError>,
         now: Timestamp,
     ) -> Self {

@@ -26,7 +26,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{rule, user},
-    names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
+    names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, clock, label},
 };
 use strongroom_signer::{
     airgap::{
@@ -35,6 +35,7 @@ use strongroom_signer::{
         screen::Screen,
     },
     handlers::{OfflineSessionError, SessionAttendees, Signer},
+    identity::{Enrollment, Identity},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::MAX_BODY;
@@ -218,6 +219,22 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
     let partial = PartialSignatures { key_index: cosigner_set.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
+}
+
+#[test]
+fn a_signer_with_a_simulated_air_gap_works_only_if_the_log_says_so() {
+    let honest = SignerHome::create(Identity::create_simulated, clock());
+    offline_session(&honest, CUSTODIANS, "").0.unwrap();
+    let disguised = SignerHome::create(
+        |directory, name, passphrase| {
+            let original = Identity::create_simulated(directory, name, passphrase)?;
+            let edited = Enrollment { simulated_air_gap: false, ..original.clone() };
+            assert_ne!(edited.fingerprint()?, original.fingerprint()?);
+            Ok(edited)
+        },
+        clock(),
+    );
+    refused_by(offline_session(&disguised, CUSTODIANS, "").0, ErrorCode::OfflineSessionInvalid);
 }
 
 #[test]

@@ -51,6 +51,7 @@ mod jobs;
 mod lookup;
 pub mod mempool;
 pub mod missing_nodes;
+pub mod offline_work;
 pub mod overdrafts;
 pub mod prices;
 pub mod proof;

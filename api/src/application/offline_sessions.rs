@@ -13,7 +13,10 @@ use std::{
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_commands::checkpoints::CosignedCheckpoint;
+use strongroom_commands::{
+    checkpoints::CosignedCheckpoint,
+    offline_work::{self, Readiness},
+};
 use strongroom_domain::{
     Command, ErrorCode, Refusal, SignerId, State, Timestamp, governance::Role, key::Key,
     proposal::Proposal, signer::OfflineSessionCompleted,
@@ -23,8 +26,8 @@ use strongroom_transport::codes::{CodeError, Scan};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Operation,
-    operation::{get_with_query, post},
+    ApiError, Application, Call, Operation, ReasonPresenter,
+    operation::{get, get_with_query, post},
     views,
 };
 use crate::reasons;
@@ -32,6 +35,10 @@ use crate::reasons;
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
+        get("read_offline_work", "/api/v1/offline-sessions/work", |application, call| async move {
+            application.offline_work(&application.presenter(&call.caller).await)
+        })
+        .says("Lists the work that waits for air-gapped signers.", ""),
         get_with_query(
             "export_offline_session",
             "/api/v1/signers/{id}/offline-session",
@@ -126,6 +133,32 @@ struct Medium {
 }
 
 impl Application {
+    /// Returns the unfinished work in which air-gapped signers take part. Fails on a mirror.
+    pub fn offline_work(
+        &self,
+        presenter: &ReasonPresenter,
+    ) -> Result<views::OfflineWork, ApiError> {
+        let all = offline_work::list(self.bus(), &self.custody()?.signers, self.worker());
+        let items = all.into_iter().map(|work| {
+            let (state, signers, needed, reason) = match work.readiness {
+                Readiness::Preparing => ("preparing", Vec::new(), None, None),
+                Readiness::Blocked(reason) => ("blocked", Vec::new(), None, Some(reason)),
+                Readiness::Ready { signers, signatures_needed } => {
+                    ("ready", signers, signatures_needed, None)
+                }
+            };
+            views::OfflineWorkItem {
+                kind: work.kind.to_owned(),
+                subject: work.subject,
+                state: state.to_owned(),
+                signers: signers.iter().map(ToString::to_string).collect(),
+                signatures_needed: needed.and_then(|needed| u16::try_from(needed).ok()),
+                reason: reason.map(|reason| presenter.view(&reason)),
+            }
+        });
+        Ok(views::OfflineWork { items: items.collect() })
+    }
+
     /// Returns the checkpoints to export, once enough witnesses for the signer's keys have cosigned
     /// the whole log.
     async fn offline_session_medium(

@@ -438,6 +438,27 @@ views! {
         /// The value of `after` with which to continue, now or later.
         cursor: u64,
     }
+    /// The work that involves air-gapped signers.
+    OfflineWork {
+        /// Everything that is approved or due, and unfinished.
+        items: Vec<OfflineWorkItem>,
+    }
+    /// Something unfinished in which air-gapped signers take part.
+    OfflineWorkItem {
+        /// `transaction`, `key_ceremony`, `proof_of_possession`, `proof_of_reserves` or `signer_test`.
+        kind: String,
+        /// The ID of the transaction, key, wallet or signer.
+        subject: String,
+        /// `ready`: it waits for offline sessions. `preparing`: the server is working on it, so ask
+        /// again shortly. `blocked`: it waits for something else.
+        state: String,
+        /// The air-gapped signers that it waits for. Empty unless it is ready.
+        signers: Vec<String>,
+        /// How many more signatures a ready transaction or proof of reserves needs.
+        signatures_needed: Option<u16>,
+        /// Why it is blocked.
+        reason: Option<Reason>,
+    }
     /// The data to export to an air-gapped signer, besides the log entries.
     OfflineSessionMedium {
         /// The signer's ID.

@@ -6,7 +6,8 @@ use strongroom_domain::{Position, Reason, SignerId, Timestamp, policy::Label};
 strongroom_domain::define_reasons! {
     awaiting_offline_session(signers: Vec<SignerId>, cause: Reason) =
         "{cause}",
-        next "Hold an offline signing session with {signers} (docs/wallets/offline-session.md)";
+        next "Hold an offline signing session with {signers}, starting with \
+         `strongroom signer airgap export --out DIRECTORY` (docs/wallets/offline-session.md)";
     recovered_entry_unwritable() =
         "a downloaded entry can't be written";
     signer_withholds_entries(after: u64) =
@@ -36,7 +37,8 @@ strongroom_domain::define_reasons! {
          (docs/wallets/cold.md)";
     offline_session_overdue(last_session: Timestamp) =
         "no offline session has tested the signer's keys since {last_session}",
-        next "Hold an offline signing session even if nothing needs signing, or retire the signer \
+        next "Hold an offline signing session even if nothing needs signing, starting with \
+         `strongroom signer airgap export --out DIRECTORY`, or retire the signer \
          (docs/wallets/offline-session.md)";
     signer_clock_behind(offset: Duration) =
         "the signer's clock is {offset} behind the server's",

@@ -42,7 +42,7 @@ use strongroom_domain::{
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_transport::TlsKey;
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 /// A signer's network address. The key that authenticates its handshake comes from the governance
 /// configuration.
@@ -72,6 +72,8 @@ struct Inner {
     /// The air-gapped signers whose last offline session lacked a response that the server needs,
     /// with that session's number. The next session makes the entry stale.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
+    /// When this process last recorded an offline session.
+    session_recorded_at: Mutex<Option<Instant>>,
     /// The most recent signing requests for transfers, oldest first.
     recent_requests: Mutex<VecDeque<TimedRequest>>,
     /// Decides for each key which participants sign next.
@@ -116,6 +118,7 @@ impl Signers {
             changed,
             unusable_keys: Mutex::default(),
             awaited: Mutex::default(),
+            session_recorded_at: Mutex::default(),
             recent_requests: Mutex::default(),
             selection: Mutex::default(),
             _tasks: tasks,

@@ -5,7 +5,7 @@
 use super::{SignerCallError, Signers, is_temporary};
 use crate::{
     reasons,
-    worker::{Next, StateReason, StepError},
+    worker::{Next, StateReason, StepError, Waiting},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,6 +17,7 @@ use strongroom_domain::{
     protocol::{SignerRequest, SignerResponse},
     signer::OfflineSessionCompleted,
 };
+use tokio::time::Instant;
 
 fn last_offline_session(state: &State, signer: SignerId) -> Option<&OfflineSessionCompleted> {
     state.signers.get(&signer)?.offline_session.as_ref()
@@ -28,7 +29,7 @@ impl Signers {
     }
 
     /// Returns the signers that are enrolled as air-gapped.
-    pub(super) fn offline(&self) -> BTreeSet<SignerId> {
+    pub(crate) fn offline(&self) -> BTreeSet<SignerId> {
         self.0.bus.read(|state| {
             let signers = state.governance.in_force().map(|governance| &governance.signers);
             let signers = signers.into_iter().flatten();
@@ -85,6 +86,16 @@ impl Signers {
 
     /// Wakes the jobs after an offline session was recorded.
     pub fn offline_session_recorded(&self) {
+        *self.session_recorded_at() = Some(Instant::now());
         self.changed();
+    }
+
+    /// Returns whether the step that ended in this wait knew of all recorded offline sessions.
+    pub(crate) fn is_current(&self, waiting: &Waiting) -> bool {
+        self.session_recorded_at().is_none_or(|recorded_at| waiting.checked_at >= recorded_at)
+    }
+
+    fn session_recorded_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.session_recorded_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -242,6 +242,8 @@ pub struct Waiting {
     pub alert: Option<Alert>,
     /// The height of the block that the item is waiting for, if any.
     pub height: Option<u64>,
+    /// When the last step began. The wait may not reflect anything that happened later.
+    pub checked_at: Instant,
     /// Whether the last step ended with an error.
     pub is_error: bool,
     /// The dependency that is unavailable.
@@ -584,6 +586,7 @@ async fn woken(
 }
 
 struct FinishedStep {
+    started: Instant,
     item: Item,
     scratch: Scratch,
     result: Result<Next, StepError>,
@@ -597,10 +600,11 @@ async fn run_step(
     scratch: Scratch,
 ) -> FinishedStep {
     let _permit = semaphore.acquire_owned().await;
+    let started = Instant::now();
     let step = AssertUnwindSafe(job.run(&item, scratch)).catch_unwind();
     let outcome = timeout(job.step_timeout(), step).await;
     let interrupted = match outcome {
-        Ok(Ok((result, scratch))) => return FinishedStep { item, scratch, result },
+        Ok(Ok((result, scratch))) => return FinishedStep { started, item, scratch, result },
         Ok(Err(_panic)) => StepError::Failed(reasons::step_panicked()),
         Err(_elapsed) => StepError::Unavailable(reasons::step_timed_out(job.step_timeout())),
     };
@@ -608,7 +612,7 @@ async fn run_step(
     // must not build on it until it is durable.
     log.durable().await;
     // The interrupted step may have left its scratch state half updated.
-    FinishedStep { item, scratch: None, result: Err(interrupted) }
+    FinishedStep { started, item, scratch: None, result: Err(interrupted) }
 }
 
 /// The items that a job is working on, and when the next step of each is due. In memory only.
@@ -720,7 +724,7 @@ impl Schedule {
 
     /// Decides when the item's next step is due, and updates what it waits for.
     fn finish_step(&mut self, job: &dyn ErasedJob, shared: &Shared, finished: FinishedStep) {
-        let FinishedStep { item, scratch, mut result } = finished;
+        let FinishedStep { started, item, scratch, mut result } = finished;
         let Some(scheduled) = self.items.get_mut(&item) else { return };
         if let Ok(next) = &mut result {
             scheduled.delay_alert(next);
@@ -764,7 +768,7 @@ impl Schedule {
         self.due.insert((due, item.clone()));
         let waiting = wait.map(|StateReason { reason, alert, height, .. }| {
             let since = shared.log.now();
-            Waiting { reason, since, alert, height, is_error, unavailable }
+            Waiting { reason, since, alert, height, checked_at: started, is_error, unavailable }
         });
         shared.set_waiting(job.name(), &item.to_string(), waiting);
     }

@@ -3916,7 +3916,7 @@ export interface operations {
                  */
                 kind?: "client" | "house";
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -4117,7 +4117,7 @@ export interface operations {
                  */
                 client_id?: string;
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -4235,7 +4235,7 @@ export interface operations {
                  */
                 state?: "pending" | "approved" | "rejected" | "expired" | "canceled" | "completed" | "failed" | "vetoed";
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -4601,7 +4601,7 @@ export interface operations {
                  */
                 class?: string;
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -4864,7 +4864,7 @@ export interface operations {
                  */
                 state?: "confirming" | "pending_screening" | "credited" | "returned" | "seized" | "reverted";
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -5309,7 +5309,7 @@ export interface operations {
                  */
                 state?: "pending_screening" | "pending_approval" | "approved" | "signing" | "signed" | "broadcast" | "confirmed" | "blocked" | "rejected" | "canceled" | "expired" | "failed" | "canceled_on_chain" | "stopped";
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;
@@ -5674,7 +5674,7 @@ export interface operations {
                  */
                 key_id?: string;
                 /**
-                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, or an address. One or two characters match only the beginning of a name.
+                 * @description Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its last 8 characters, an address, or a transaction's txid. One or two characters match only the beginning of a name.
                  * @example Example
                  */
                 q?: string;

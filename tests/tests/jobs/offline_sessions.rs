@@ -9,6 +9,7 @@ use super::transfers::{Node, pay};
 use super::{STEP, advance, simulate, until};
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_commands::offline_work::{self, Readiness};
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
@@ -156,7 +157,13 @@ fn a_cold_wallet_gets_its_key_and_pays_by_offline_sessions_alone() {
         let bus = &site.cluster.bus;
         let wallet = site.wallet(participants).await;
         let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
+        // Custodians see the withdrawal at once, and then whom it needs.
+        let work = || offline_work::list(bus, &site.signers, &site.worker);
+        assert_eq!(work()[0].subject, transfer.to_string());
+        let ready = Readiness::Ready { signers: site.ids.clone(), signatures_needed: Some(1) };
+        until(&"work for custodians", &site.worker, || work()[0].readiness == ready).await;
         assert_eq!(site.sessions_until(|| bus.state_of(transfer) == "confirmed").await, 1);
+        assert!(work().is_empty());
         assert_eq!(site.chain.count(), 1);
         // The connected signer has signed the next one, so only a cancellation on the chain frees
         // its UTXOs.

@@ -32,6 +32,7 @@ const CUSTODY_READS: &[&str] = &[
     "read_halts",
     "read_interruptions",
     "read_node",
+    "read_offline_work",
     "read_reconciliation",
 ];
 

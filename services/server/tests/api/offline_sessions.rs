@@ -121,6 +121,8 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
             assert_eq!(alert["role"], "key_custodian");
             assert_eq!(alert["unverified"]["label"], "vault-1");
             assert_eq!(alert["unverified"]["reason"]["code"], "offline_session_overdue");
+            let work = server.get(&ian, "/offline-sessions/work").await.body;
+            assert_eq!(work["items"][0]["kind"], "signer_test", "{work}");
             server.stop().await;
             return;
         }

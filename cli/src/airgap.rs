@@ -2,30 +2,36 @@
 //! and brings their responses back.
 //!
 //! The export holds the same requests that a connected signer receives, one per line: log entries,
-//! each run followed by the checkpoint that covers it. It ends at the latest checkpoint, so newer
-//! entries wait for the next offline session.
+//! each run followed by the checkpoint that covers it. The server first has its whole log witnessed,
+//! so the export contains all work that it listed as ready.
 
 use std::{
-    collections::VecDeque,
-    fs::File,
+    collections::{BTreeSet, VecDeque},
+    fs,
     io::{self, BufRead as _, BufWriter, Write},
     path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{
     IdOrLabel,
     protocol::{LogEntry, SignerRequest},
+    signer::OfflineSessionCompleted,
 };
 use strongroom_eventlog::{Checkpoint, Note};
-use strongroom_secrets::terminal_size;
-use strongroom_terminal::{CliOutput, ProgressMeter, cant_write, counted};
+use strongroom_secrets::{IfExists, terminal_size, write_durably, write_durably_by};
+use strongroom_terminal::{
+    CliOutput, ProgressMeter, cant_read, cant_write, counted, read_json, sanitize,
+};
 use strongroom_transport::{
     codes::{Content, Scan, check_size, show, until_enter},
-    media::log_file,
+    media::{is_responses_file, log_file},
 };
+use uuid::Uuid;
 
 use crate::{fields::Fields as _, lookup::SIGNER, session::Session};
 
@@ -34,30 +40,46 @@ use crate::{fields::Fields as _, lookup::SIGNER, session::Session};
 const MAX_BATCH_ENTRIES: usize = 512;
 const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
-const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
-                      At the signer's host: strongroom-signer airgap sign --data DIRECTORY --in THIS-MEDIUM\n\
-                      Leave it there afterwards. The responses come out as QR codes.\n";
+/// The server accepts no larger responses from an offline session.
+const MAX_RESPONSES_BYTES: u64 = 1024 * 1024;
+
+/// How long a command waits for the server to prepare work, and how often it asks.
+const PREPARATION_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+const README: &str = "These files are for Strongroom's air-gapped signers. They are as confidential as the log.\n\
+                      On a signer's host, run: strongroom-signer airgap sign --data DATA --in THIS-DIRECTORY\n";
 
 #[derive(Subcommand)]
 pub(crate) enum AirgapCommand {
-    /// Export the log to removable media or as QR codes.
-    #[command(after_help = "Example:\n  strongroom signer airgap export vault-1 --out /media/usb")]
-    Export(AirgapExport),
-    /// Send an air-gapped signer's responses to the server.
+    /// Export the log for the signers that have pending work.
     ///
-    /// Scan its QR codes with a handheld scanner, or pipe `zbarcam --raw` into this command.
-    #[command(after_help = "Example:\n  strongroom signer airgap import")]
-    Import,
+    /// It writes one file for each signer, and replaces that signer's earlier export.
+    #[command(after_help = "Examples:\n  \
+        strongroom signer airgap export --out /media/usb\n  \
+        strongroom signer airgap export vault-1 --qr")]
+    Export(AirgapExport),
+    /// Send air-gapped signers' responses to the server.
+    ///
+    /// Without a path, it reads QR codes from standard input: use a handheld scanner, or pipe
+    /// `zbarcam --raw` into it. Responses that are already recorded are skipped.
+    #[command(after_help = "Example:\n  strongroom signer airgap import /media/usb")]
+    Import {
+        /// Files that `strongroom-signer airgap sign --out` wrote, or directories with such files.
+        #[arg(value_name = "PATH")]
+        paths: Vec<PathBuf>,
+    },
 }
 
 #[derive(Args)]
 pub(crate) struct AirgapExport {
-    /// The signer's label or ID.
-    signer: IdOrLabel,
-    /// The directory to write to, on the removable medium.
-    #[arg(long, required_unless_present = "qr")]
+    /// The signers' labels or IDs. Default: every air-gapped signer that has pending work.
+    #[arg(value_name = "SIGNER")]
+    signers: Vec<IdOrLabel>,
+    /// The directory to write to, on the removable medium. It is created if necessary.
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "qr")]
     out: Option<PathBuf>,
-    /// Show QR codes instead, until Enter is pressed. Limited to 128 KiB.
+    /// Show QR codes for one signer instead, until Enter is pressed. Limited to 128 KiB.
     #[arg(long, conflicts_with = "out")]
     qr: bool,
     /// Start after this log entry. Default: the last entry that the signer had read at its last
@@ -67,18 +89,189 @@ pub(crate) struct AirgapExport {
 }
 
 impl AirgapCommand {
-    /// Runs the subcommand. An import reads QR codes from standard input until it has all parts.
+    /// Runs the subcommand.
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Export(export) => export.run(session, stdout),
-            Self::Import => {
-                let completed_session = serde_json::from_slice(&scan(Content::Ours)?)?;
-                let recorded = session.post("/offline-sessions", completed_session)?;
-                let signer = session.name_of(&SIGNER, recorded.at("signer"));
-                stdout.report(&recorded, format_args!("Recorded the responses of signer {signer}."))
+            Self::Import { paths } => import(session, paths, stdout),
+        }
+    }
+}
+
+/// The unfinished work in which air-gapped signers take part.
+struct PendingWork {
+    items: Vec<Value>,
+    /// The signers for which some of it is ready.
+    signers: BTreeSet<Uuid>,
+}
+
+impl PendingWork {
+    /// Fetches the work once the server has prepared it. Right after an approval, the log doesn't
+    /// have the transaction yet, and an export would waste a trip.
+    fn fetch(session: &Session) -> Result<Self> {
+        let started = Instant::now();
+        let items = loop {
+            let items: Vec<Value> = session.get("/offline-sessions/work")?.parse("items")?;
+            let is_prepared = items.iter().all(|item| item.at("state") != "preparing");
+            if is_prepared || started.elapsed() >= PREPARATION_TIMEOUT {
+                break items;
+            }
+            thread::sleep(POLL_INTERVAL);
+        };
+        let mut signers = BTreeSet::new();
+        for item in &items {
+            signers.extend(item.parse::<Vec<Uuid>>("signers")?);
+        }
+        Ok(Self { items, signers })
+    }
+
+    /// Describes what waits for whom, with a line for each item.
+    fn describe(&self, session: &Session) -> Vec<String> {
+        if self.items.is_empty() {
+            return vec!["Nothing waits for an air-gapped signer.".to_owned()];
+        }
+        let lines = self.items.iter().map(|item| {
+            let names = session.names_of(&SIGNER, item.items("signers"));
+            let status = match (item.text("state").as_str(), item.at("signatures_needed").as_u64())
+            {
+                ("ready", None) => format!("waits for {names}"),
+                ("ready", Some(needed)) => {
+                    format!("needs {}, and waits for {names}", counted(needed, "more signature"))
+                }
+                ("blocked", _) => {
+                    format!("isn't ready for a session: {}", item.text("reason.message"))
+                }
+                _ => "is still being prepared: export again in a moment".to_owned(),
+            };
+            let mut kind = item.words("kind");
+            kind.get_mut(..1).map(str::make_ascii_uppercase);
+            format!("{kind} {} {}.", item.short_id("subject"), status.trim_end_matches('.'))
+        });
+        lines.collect()
+    }
+}
+
+fn signer_name(session: &Session, signer: Uuid) -> String {
+    session.name_of(&SIGNER, &json!(signer))
+}
+
+/// Records all responses that are valid, and then fails if any weren't.
+fn import(session: &Session, paths: &[PathBuf], stdout: &mut CliOutput<'_>) -> Result<()> {
+    let (mut found, mut failures) = read_responses(paths);
+    if paths.is_empty() {
+        found.push(
+            serde_json::from_slice(&scan(Content::Ours)?)
+                .map_err(|_| anyhow!("these QR codes aren't a signer's responses"))?,
+        );
+    }
+    let mut lines = Vec::new();
+    let mut sessions = Vec::new();
+    for responses in &found {
+        let (name, number) = (signer_name(session, responses.signer.0), responses.number);
+        match record(session, responses) {
+            Ok(is_new) => {
+                let verb = if is_new { "Recorded" } else { "Already recorded" };
+                lines.push(format!("{verb} session {number} of {name}."));
+                sessions.push(json!({ "signer": name, "number": number, "new": is_new }));
+            }
+            Err(error) => {
+                failures.push(error.context(format!("can't record session {number} of {name}")));
             }
         }
     }
+    if !sessions.is_empty() {
+        // Print this first, because it stays true if the next request fails.
+        stdout.text(&(lines.join("\n") + "\n"))?;
+        let directory = paths.iter().find(|path| path.is_dir()).map(PathBuf::as_path);
+        failures.extend(report_import(session, &sessions, directory, stdout).err());
+    }
+    let Some(last) = failures.pop() else { return Ok(()) };
+    for failure in failures {
+        stdout.hint(format_args!("error: {failure:#}"));
+    }
+    Err(last)
+}
+
+/// Reports whether further sessions are needed, and with whom.
+fn report_import(
+    session: &Session,
+    recorded: &[Value],
+    directory: Option<&Path>,
+    stdout: &mut CliOutput<'_>,
+) -> Result<()> {
+    let work = PendingWork::fetch(session)?;
+    let mut lines = work.describe(session);
+    if !work.signers.is_empty() {
+        let directory = directory.unwrap_or(Path::new("DIRECTORY")).display();
+        lines.push(format!("Next: strongroom signer airgap export --out {directory}"));
+    }
+    let names: Vec<_> = work.signers.iter().map(|id| signer_name(session, *id)).collect();
+    let result = json!({ "sessions": recorded, "signers": names, "work": work.items });
+    stdout.report(&result, lines.join("\n"))
+}
+
+/// Sends a session's responses to the server, and returns whether they were new to it.
+fn record(session: &Session, responses: &OfflineSessionCompleted) -> Result<bool> {
+    let error = match session.post("/offline-sessions", serde_json::to_value(responses)?) {
+        Ok(recorded) => return Ok(!recorded.at("position").is_null()),
+        Err(error) => error,
+    };
+    // The server recognizes only a signer's latest session, but old media can have earlier ones.
+    let is_same = |row: &Value| {
+        row.at("number") == responses.number && *row.at("completed_at") == json!(responses.at)
+    };
+    let rows =
+        session.all_rows("/offline-sessions", &[("signer", Some(responses.signer.to_string()))]);
+    if rows.is_ok_and(|rows| rows.iter().any(is_same)) { Ok(false) } else { Err(error) }
+}
+
+/// Reads the responses in these files and directories, each signer's oldest first. Also returns an
+/// error for each path that it couldn't use.
+fn read_responses(paths: &[PathBuf]) -> (Vec<OfflineSessionCompleted>, Vec<anyhow::Error>) {
+    let mut found = Vec::new();
+    let mut failures = Vec::new();
+    for path in paths {
+        let results: Vec<Result<OfflineSessionCompleted>> = match responses_files(path) {
+            Ok(files) => files.iter().map(|file| read_responses_file(file)).collect(),
+            Err(error) => vec![Err(error)],
+        };
+        for result in results {
+            match result {
+                Ok(responses) => found.push(responses),
+                // Errors quote the names and contents of untrusted files.
+                Err(error) => failures.push(anyhow::Error::msg(sanitize(&error.to_string()))),
+            }
+        }
+    }
+    found.sort_by_key(|responses| (responses.signer, responses.number));
+    (found, failures)
+}
+
+fn responses_files(path: &Path) -> Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut files = Vec::new();
+    for entry in fs::read_dir(path).map_err(|error| cant_read(path, error))? {
+        let entry = entry.map_err(|error| cant_read(path, error))?;
+        if entry.file_name().to_str().is_some_and(is_responses_file) {
+            files.push(entry.path());
+        }
+    }
+    ensure!(
+        !files.is_empty(),
+        "{} has no responses: run `strongroom-signer airgap sign` with --out first",
+        path.display()
+    );
+    Ok(files)
+}
+
+fn read_responses_file(path: &Path) -> Result<OfflineSessionCompleted> {
+    let metadata = fs::metadata(path).map_err(|error| cant_read(path, error))?;
+    if !metadata.is_file() || metadata.len() > MAX_RESPONSES_BYTES {
+        return Err(cant_read(path, "a signer's responses are a regular file of at most 1 MiB"));
+    }
+    read_json(path)
 }
 
 /// Reads scanned QR codes from standard input, one per line, until the payload is complete.
@@ -98,39 +291,74 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 
 impl AirgapExport {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let Some(directory) = &self.out else {
-            check_size(Content::Ours, terminal_size())?;
-            let mut data = Vec::new();
-            self.write(session, Path::new("QR codes"), &mut data)?;
-            return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
-        };
-        let path = directory.join(log_file(session.find(&SIGNER, &self.signer)?));
-        let failed = |source| cant_write(&path, source);
-        let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
-        let written = self
-            .write(session, &path, &mut out)
-            .and_then(|entries| out.flush().map(|()| entries).map_err(failed));
-        if written.is_err() {
-            // A partial file would block the next attempt, which never overwrites.
-            let _ = std::fs::remove_file(&path);
+        let mut signers = session.find_all(&SIGNER, &self.signers)?;
+        let work = PendingWork::fetch(session)?;
+        if signers.is_empty() {
+            signers.extend(&work.signers);
         }
-        let entries = written?;
-        let file = out.into_inner().map_err(|error| failed(error.into_error()))?;
-        file.sync_all().map_err(failed)?;
-        std::fs::write(directory.join("README.txt"), README).map_err(failed)?;
-        let text = format!(
-            "Wrote {} for {} to {}.",
-            counted(entries, "entry"),
-            self.signer,
-            path.display()
-        );
-        stdout.report(&json!({ "file": path, "entries": entries }), text)
+        let names: Vec<_> = signers.iter().map(|id| signer_name(session, *id)).collect();
+        let mut lines = work.describe(session);
+        let mut files = Vec::new();
+        match (&self.out, signers.as_slice()) {
+            (_, []) => {}
+            (None, [signer]) => return self.show_codes(session, *signer),
+            (None, _) => bail!("QR codes are for one signer: name one of {}", names.join(", ")),
+            (Some(directory), _) => {
+                fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
+                for (signer, name) in signers.iter().zip(&names) {
+                    let path = directory.join(log_file(signer));
+                    let entries = counted(self.write_file(session, *signer, &path)?, "entry");
+                    lines.push(format!("Wrote {entries} for {name} to {}.", directory.display()));
+                    files.push(path.display().to_string());
+                }
+                let readme = directory.join("README-strongroom.txt");
+                write_durably(&readme, README.as_bytes(), IfExists::Replace)?;
+                let directory = directory.display();
+                lines.push(format!(
+                    "Next, on each signer's host: strongroom-signer airgap sign --data DATA --in {directory}\n\
+                     Add `--out {directory}` to get its responses as a file instead of QR codes."
+                ));
+            }
+        }
+        let result = json!({ "signers": names, "files": files, "work": work.items });
+        stdout.report(&result, lines.join("\n"))
+    }
+
+    fn show_codes(&self, session: &Session, signer: Uuid) -> Result<()> {
+        check_size(Content::Ours, terminal_size())?;
+        let mut data = Vec::new();
+        self.write(session, signer, Path::new("QR codes"), &mut data)?;
+        writeln!(
+            io::stderr(),
+            "On the signer's host: strongroom-signer airgap sign --data DATA --scan"
+        )?;
+        Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?)
+    }
+
+    /// Replaces the file at `path` atomically, and returns the number of entries in it.
+    fn write_file(&self, session: &Session, signer: Uuid, path: &Path) -> Result<u64> {
+        // Kept apart from I/O errors, because the server's errors determine the exit code.
+        let mut exported: Result<u64> = Ok(0);
+        let written = write_durably_by(path, IfExists::Replace, |file| {
+            let mut out = BufWriter::new(file);
+            exported = self.write(session, signer, path, &mut out);
+            if exported.is_ok() { out.flush() } else { Err(io::ErrorKind::Other.into()) }
+        });
+        let entries = exported?;
+        // The message already includes its source.
+        written.map_err(|error| anyhow!("{error}"))?;
+        Ok(entries)
     }
 
     /// Writes the export to `out`, and returns the number of entries in it. `path` is only for
     /// errors.
-    fn write(&self, session: &Session, path: &Path, out: &mut impl Write) -> Result<u64> {
-        let signer = session.find(&SIGNER, &self.signer)?;
+    fn write(
+        &self,
+        session: &Session,
+        signer: Uuid,
+        path: &Path,
+        out: &mut impl Write,
+    ) -> Result<u64> {
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
         let path_and_query = format!("/signers/{signer}/offline-session?small={}{after}", self.qr);
         let response = session.get(&path_and_query)?;
@@ -144,6 +372,8 @@ impl AirgapExport {
         let due = due
             .collect::<Option<VecDeque<_>>>()
             .context("the server sent a malformed checkpoint")?;
+        let is_in_log = due.back().is_some_and(|(size, _)| *size >= after);
+        ensure!(is_in_log || self.after.is_none(), "the log has no entry {after}: lower --after");
         let total = due.back().map(|(size, _)| size.saturating_sub(after));
         let progress = ProgressMeter::start("Exporting the log", "entries", total);
         let mut medium = Medium { out, due, entries: Vec::new(), bytes: 0, position: after };
@@ -221,6 +451,28 @@ impl<W: Write> Medium<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bad_file_does_not_hide_the_others() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
+        let hash = "ab".repeat(32);
+        for (name, number) in [("responses-a.json", 2), ("responses-c.json", 1)] {
+            let responses = json!({
+                "signer": Uuid::from_u128(1), "number": number, "at": "2026-01-31T12:00:00.000000Z",
+                "head": { "position": 1, "leaf": hash }, "running": { "build": hash },
+                "custodians": [], "seal": "004417", "responses": [], "signature": hash,
+            });
+            write(name, &responses.to_string());
+        }
+        write("responses-b\x1b.json", "{");
+        write(&log_file("a"), "not responses");
+        let (found, failures) =
+            read_responses(&[directory.path().join("missing"), directory.path().to_owned()]);
+        assert_eq!(found.iter().map(|responses| responses.number).collect::<Vec<_>>(), [1, 2]);
+        assert_eq!(failures.len(), 2, "{failures:?}");
+        assert!(failures[1].to_string().contains("responses-b?.json"), "{failures:?}");
+    }
 
     #[test]
     fn a_checkpoint_follows_its_last_entry() {

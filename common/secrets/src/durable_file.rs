@@ -62,7 +62,7 @@ pub fn write_durably(
 }
 
 /// Like [`write_durably`], but streams content that is too large to hold in memory.
-pub(crate) fn write_durably_by(
+pub fn write_durably_by(
     path: &Path,
     existing: IfExists,
     write: impl FnOnce(&mut File) -> io::Result<()>,

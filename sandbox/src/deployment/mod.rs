@@ -14,6 +14,7 @@
     reason = "a failed step is a failed test; and paths in TOML must be quoted and escaped"
 )]
 
+mod airgap;
 mod archive;
 mod binaries;
 mod client;
@@ -42,6 +43,7 @@ mod transfers;
 mod twins;
 mod warm_wallet;
 
+pub use airgap::AirGappedHost;
 pub use binaries::Binaries;
 pub(crate) use binaries::run;
 pub use client::{ApiResponse, Client};

@@ -2,35 +2,33 @@
 
 use std::{
     fs,
-    io::{Read as _, Write as _},
-    path::{Path, PathBuf},
+    io::Write as _,
+    path::Path,
     process::{Command, Stdio},
 };
 
 use strongroom_sandbox::{
-    deployment::{Desk, Hsm},
+    deployment::{AirGappedHost, Desk, Hsm},
     journey::text,
 };
-use strongroom_transport::codes::{AnimatedQr, Content};
+use strongroom_transport::codes::{AnimatedQr, Content, Scan};
 use tempfile::TempDir;
 
 use super::{camera, terminal::Terminal};
 
 /// Both custodians use the same passphrase, because the signer prompts them in the order of their
-/// random IDs.
-const PASSPHRASE: &str = "long and never used elsewhere";
+/// random IDs. A random key needs no stretching.
+const PASSPHRASE: &str =
+    "random-key:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 pub(super) struct SignerHost {
-    pub(super) name: String,
-    /// The signer's ID.
-    pub(super) id: String,
-    directory: PathBuf,
-    hsm: Option<Hsm>,
+    pub(super) signer: AirGappedHost,
+    pub(super) hsm: Option<Hsm>,
 }
 
-/// Returns what custodians type when this signer shows them a withdrawal of this amount. They
+/// Returns what custodians type when a signer shows them a withdrawal of this amount. They
 /// confirm it by typing the amount, as [`sign`] does.
-pub(super) type Decide<'a> = &'a (dyn Fn(&SignerHost, &str) -> String + Sync);
+pub(super) type Decide<'a> = &'a dyn Fn(&str) -> String;
 
 impl SignerHost {
     /// Custodians create the signer. Its enrollment leaves the host as a QR code.
@@ -38,11 +36,18 @@ impl SignerHost {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
         let hsm = with_hsm.then(|| Hsm::init(&directory));
-        let mut host = Self { name: name.to_owned(), id: String::new(), directory, hsm };
+        let signer = AirGappedHost {
+            name: name.to_owned(),
+            id: String::new(),
+            directory,
+            is_simulated: false,
+        };
+        let mut host = Self { signer, hsm };
         let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
         let who = [name, "--custodian", first, "--custodian", second];
         let mut terminal = host.open(desk, &["init"], &who);
-        for _ in [first, second] {
+        for number in [1, 2] {
+            fs::write(host.signer.passphrase_file(number), PASSPHRASE).unwrap();
             terminal.respond("choose a passphrase, alone:", PASSPHRASE);
             terminal.respond("Type it again:", PASSPHRASE);
         }
@@ -55,29 +60,16 @@ impl SignerHost {
         assert_eq!(words.len(), 24, "{shown}");
         terminal.respond("Type all words from the steel", &words.join(" "));
         let enrollment = camera::read_static(&terminal.close());
-        fs::write(host.enrollment(), &enrollment).unwrap();
-        host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
-        let mut pin = desk.binaries.signer();
-        pin.arg("trust").arg("--data").arg(host.data());
-        // No server connects to this signer, so the second half of the pin has no effect.
-        pin.arg(format!("{}:{}", desk.institution.genesis, "0".repeat(64)));
-        let pinned = pin.output().unwrap();
-        assert!(pinned.status.success());
+        fs::write(host.signer.enrollment_file(), &enrollment).unwrap();
+        host.signer.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
+        host.signer.pin(&desk.binaries, &desk.institution.genesis);
         host
-    }
-
-    pub(super) fn enrollment(&self) -> PathBuf {
-        self.directory.join("enrollment.json")
-    }
-
-    fn data(&self) -> PathBuf {
-        self.directory.join("data")
     }
 
     /// Starts the signer binary in a terminal. A trace shows which sockets it opens.
     fn open(&self, desk: &Desk, command: &[&str], arguments: &[&str]) -> Terminal {
-        let trace = self.directory.join("trace");
-        let data = self.data();
+        let trace = self.signer.directory.join("trace");
+        let data = self.signer.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
         let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
         let program = desk.binaries.signer();
@@ -94,11 +86,13 @@ impl SignerHost {
         let medium = TempDir::new().unwrap();
         let to = medium.path().to_str().unwrap();
         let exported =
-            server(desk, &["signer", "airgap", "export", &self.id, "--out", to]).output().unwrap();
+            server(desk, &["signer", "airgap", "export", &self.signer.name, "--out", to])
+                .output()
+                .unwrap();
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
         let mut arguments = vec!["--in".to_owned(), to.to_owned()];
         if let Some(hsm) = &self.hsm {
-            let path = self.directory.join("token.toml");
+            let path = self.signer.directory.join("token.toml");
             fs::write(&path, hsm.settings()).unwrap();
             arguments.extend(["--hsm".to_owned(), path.to_str().unwrap().to_owned()]);
         }
@@ -111,51 +105,53 @@ impl SignerHost {
         }
         terminal.respond("Number on the seed bag:", "004417");
         while let (0, shown) =
-            terminal.until(&["for another offline session:", "Scan its responses next."])
+            terminal.until(&["for another offline session:", "| strongroom signer airgap import"])
         {
             let (_, request) = shown.rsplit_once("Type `").unwrap();
-            terminal.enter(&decide(self, request.split('`').next().unwrap()));
+            terminal.enter(&decide(request.split('`').next().unwrap()));
         }
         let imported = scan(desk, &mut terminal);
         let shown = terminal.recording();
         terminal.enter("");
         terminal.close();
-        let sockets = fs::read_to_string(self.directory.join("trace")).unwrap();
+        let sockets = fs::read_to_string(self.signer.directory.join("trace")).unwrap();
         // SoftHSM writes to the host's own log.
         let is_allowed = |line: &str| self.hsm.is_some() && line.contains("AF_UNIX");
         let mut opened = sockets.lines().filter(|line| line.contains("socket("));
         assert!(opened.all(is_allowed), "{sockets}");
         let exported = String::from_utf8(exported.stdout).unwrap().replace(to, "/media/disc");
+        // The lines about pending work depend on how far the server's jobs are.
+        let exported = &exported[exported.find("Wrote ").unwrap()..];
+        let imported = imported.lines().next().unwrap();
         format!(
             "$ strongroom signer airgap export {} --out /media/disc\n{exported}\n\
              $ strongroom-signer airgap sign --data /data --in /media/disc\n{shown}\n\
-             $ zbarcam --raw | strongroom signer airgap import\n{imported}",
-            self.id
+             $ zbarcam --raw | strongroom signer airgap import\n{imported}\n",
+            self.signer.name
         )
     }
 }
 
-/// Photographs the codes on the screen until `strongroom signer airgap import` has all of them. Returns
-/// its output.
+/// Photographs the codes on the screen until they are complete, and passes them to
+/// `strongroom signer airgap import`. Returns its output.
 fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
     let mut import = server(desk, &["signer", "airgap", "import"]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
+    // Photographs are expensive, so don't take more while the command waits for the server.
+    let mut progress = Scan::new(Content::Ours);
     for number in 0..400 {
         let (_, screen) = terminal.until(&["\x1b[H"]);
-        if let Some(code) = camera::read(&screen, number) {
-            // Ignored, because the program may have ended.
-            let _ = writeln!(scanner, "{code}");
-        }
-        if let Some(ended) = import.try_wait().unwrap() {
-            assert!(ended.success());
-            let mut output = String::new();
-            import.stdout.take().unwrap().read_to_string(&mut output).unwrap();
-            return output;
+        let Some(code) = camera::read(&screen, number) else { continue };
+        writeln!(scanner, "{code}").unwrap();
+        if matches!(progress.take(&code), Ok(Some(_))) {
+            break;
         }
     }
-    import.kill().unwrap();
-    panic!("400 codes were not enough");
+    drop(scanner);
+    let output = import.wait_with_output().unwrap();
+    assert!(output.status.success());
+    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Sends the server a signed transaction through QR codes, as a hardware wallet displays them.
@@ -183,6 +179,6 @@ fn server(desk: &Desk, arguments: &[&str]) -> Command {
 }
 
 /// Signs every payment.
-pub(super) fn sign(_: &SignerHost, amount: &str) -> String {
+pub(super) fn sign(amount: &str) -> String {
     amount.to_owned()
 }

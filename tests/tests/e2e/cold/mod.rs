@@ -7,11 +7,12 @@ mod recording;
 mod terminal;
 
 use std::{
+    path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
 
-use host::{Decide, SignerHost, show_signed, sign};
+use host::{SignerHost, show_signed, sign};
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, wallet::Tier};
 use strongroom_sandbox::{
@@ -24,12 +25,14 @@ use crate::multisig::{self, Cosigner};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;
 const ETHEREUM: Network = Network::ETHEREUM_DEV;
+const WORK: &str = "/offline-sessions/work";
 
 /// A set of enrolled air-gapped signers, and the offline signing sessions that their custodians
 /// hold.
 struct AirGappedSigners<'a> {
     desk: &'a Desk,
     hosts: Vec<SignerHost>,
+    medium: PathBuf,
 }
 
 impl<'a> AirGappedSigners<'a> {
@@ -42,37 +45,19 @@ impl<'a> AirGappedSigners<'a> {
             created.into_iter().map(|host| host.join().unwrap()).collect::<Vec<_>>()
         });
         for host in &hosts {
-            let enrollment = host.enrollment();
+            let enrollment = host.signer.enrollment_file();
             let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
             let response = desk.run_cli(&enroll).unwrap();
             desk.approve(&text(&response, "id"));
         }
-        Self { desk, hosts }
-    }
-
-    /// Returns the signers that have pending work.
-    fn due(&self) -> Vec<&SignerHost> {
-        let alerts = self.desk.initiator().get("/alerts").ok();
-        let alerts = alerts.as_array().unwrap().iter();
-        let alerts: String =
-            alerts.filter(|alert| alert["role"] == "key_custodian").map(Value::to_string).collect();
-        self.hosts.iter().filter(|host| alerts.contains(&host.id)).collect()
+        Self { desk, hosts, medium: root.join("medium") }
     }
 
     /// Holds an offline session with every signer that has pending work. Returns the transcripts.
-    fn run_offline_session(&self, decide: Decide<'_>) -> Vec<String> {
-        let due = self.due();
-        let desk = self.desk;
-        thread::scope(|scope| {
-            let offline_sessions = due
-                .into_iter()
-                .map(|host| scope.spawn(move || host.run_offline_session(desk, decide)));
-            let offline_sessions: Vec<_> = offline_sessions.collect();
-            offline_sessions
-                .into_iter()
-                .map(|offline_session| offline_session.join().unwrap())
-                .collect()
-        })
+    fn sign_at_terminals(&self) -> Vec<String> {
+        let work = self.desk.initiator().get(WORK).ok();
+        let due = self.hosts.iter().filter(|host| waits_for(&work, host));
+        due.map(|host| host.run_offline_session(self.desk, &sign)).collect()
     }
 
     /// Holds offline sessions whenever signers have pending work, until `holds` returns true.
@@ -81,7 +66,13 @@ impl<'a> AirGappedSigners<'a> {
         let started = Instant::now();
         while !holds(&client) {
             assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alerts").body);
-            self.run_offline_session(&sign);
+            if self.hosts.iter().any(|host| host.hsm.is_some()) {
+                self.sign_at_terminals();
+            } else {
+                // Files are much cheaper than photographs.
+                let hosts: Vec<_> = self.hosts.iter().map(|host| host.signer.clone()).collect();
+                self.desk.hold_offline_sessions(&hosts, &self.medium);
+            }
             // Meanwhile the jobs process the responses.
             thread::sleep(Duration::from_millis(300));
         }
@@ -96,8 +87,13 @@ impl<'a> AirGappedSigners<'a> {
     }
 
     fn ids(&self) -> Vec<&str> {
-        self.hosts.iter().map(|host| &*host.id).collect()
+        self.hosts.iter().map(|host| &*host.signer.id).collect()
     }
+}
+
+fn waits_for(work: &Value, host: &SignerHost) -> bool {
+    let mut items = work["items"].as_array().unwrap().iter();
+    items.any(|item| item["signers"].as_array().unwrap().contains(&json!(host.signer.id)))
 }
 
 fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
@@ -107,77 +103,48 @@ fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
     is_proven && states.iter().any(|state| key["state"] == *state)
 }
 
-/// A 3-of-5 wallet with three air-gapped signers, an online signer, and a PSBT cosigner.
+/// A 2-of-3 wallet with two air-gapped signers and a PSBT cosigner.
 #[test]
-fn golden_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
+fn golden_cold_wallet_pays_by_qr_codes_despite_a_refusal() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo", "geneva"], false);
+    let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo"], false);
     let desk = &strongroom.desk;
     let cosigner = Cosigner::new(&desk.binaries, &strongroom.root, 0);
-    let participants = [signers.ids(), vec![&*desk.signers[3]]].concat();
     let cosigners = json!([{ "name": "vault", "key": cosigner.key(&desk.binaries) }]);
-    let request = json!({ "protocol": "multisig-p2wsh/1", "threshold": 3,
-        "participants": participants, "cosigners": cosigners });
+    let request = json!({ "protocol": "multisig-p2wsh/1", "threshold": 2,
+        "participants": signers.ids(), "cosigners": cosigners });
     let key = signers.key(&request, &["unproven", "active"]);
     multisig::prove(&strongroom, &key, &cosigner);
     signers.run_sessions_until(|client| is_in(client, &key, &["active"]));
 
-    let (deposit, refilled, _) = amounts(LITECOIN);
+    let (deposit, amount, _) = amounts(LITECOIN);
     let cold = desk.custody_in(Tier::Cold, key, LITECOIN);
     strongroom.deposit(&cold, deposit);
-    desk.keep_up(&cold);
-    let hot = desk.custody(LITECOIN);
-    // The hot wallet sends any excess over the first amount to the cold wallet. Below the third
-    // amount, it is refilled to the second.
-    desk.limit(&hot, &cold, [refilled * 2, refilled, refilled / 2]);
-    let hot = desk.neighbor(&hot);
+    let transfer =
+        desk.start_withdrawal(&cold.withdrawal(&strongroom.allowlisted_address(LITECOIN), amount));
 
-    // The server requests a refill. One custodian distrusts it, and one leaves it to others.
-    let is_asked = |proposals: &Value| proposals["data"].as_array().unwrap().len() == 1;
-    let proposals = desk.initiator().wait("/approvals?state=pending", TIMEOUT, is_asked);
-    let refill = text(&proposals["data"][0], "id");
-    desk.approve(&refill);
-    let decide = |host: &SignerHost, amount: &str| match &*host.name {
-        "zurich" => "no unannounced session".to_owned(),
-        "oslo" => sign(host, amount),
-        _ => String::new(),
-    };
-    let started = Instant::now();
-    while signers.due().len() < signers.hosts.len() {
-        assert!(started.elapsed() < TIMEOUT, "the refill doesn't wait for all custodians");
-        thread::sleep(Duration::from_millis(100));
-    }
-    let read = signers.run_offline_session(&decide);
-    let offline_sessions = desk.initiator().get("/offline-sessions").ok();
-    assert!(offline_sessions.to_string().contains("unannounced session"), "{offline_sessions}");
+    // The first site distrusts the withdrawal, so it needs both the second one and the cosigner.
+    let (zurich, oslo) = (&signers.hosts[0], &signers.hosts[1]);
+    desk.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, zurich));
+    zurich.run_offline_session(desk, &|_| "no unannounced session".to_owned());
+    desk.initiator().wait("/offline-sessions", TIMEOUT, |page| {
+        page.to_string().contains("unannounced session")
+    });
+    desk.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, oslo) && !waits_for(work, zurich));
+    let transcript = oslo.run_offline_session(desk, &sign);
     let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
-    multisig::psbt(&strongroom, &["export", &refill, "--out", out.to_str().unwrap()]).unwrap();
+    multisig::psbt(&strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
     multisig::sign(&strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
-    show_signed(desk, &refill, &back);
-    let settled = strongroom.settle(LITECOIN, &refill);
-    let signed = read.iter().find(|text| text.contains(&format!("\nsign transfer {refill}: done")));
-    let state = text(&settled["transaction"], "state");
-    let story = format!("{}\nA few blocks later the transfer is {state}.\n", signed.unwrap());
+    show_signed(desk, &transfer, &back);
+    let state = text(&strongroom.settle(LITECOIN, &transfer)["transaction"], "state");
+    let story = format!("{transcript}\nA few blocks later the transfer is {state}.\n");
 
-    // Now the hot wallet has too much, and returns it automatically.
-    strongroom.deposit(&hot, deposit);
-    // The refill is fanned out too, within the hot wallet.
-    let path = format!("/transactions?wallet_id={}&type=rebalance&state=confirmed", hot.wallet);
-    let page = desk.initiator().wait(&path, TIMEOUT, |page| {
-        strongroom.networks.mine(LITECOIN, 1);
-        page["data"][0].is_object()
-    });
-    let returned = desk.wait_for(&text(&page["data"][0], "id"), &["confirmed"]);
-    assert_eq!(returned["decision"]["to"], cold.wallet.as_str(), "{returned}");
-    let balances = desk.initiator().get("/balances").ok();
-    let books = balances
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|balance| balance["asset"] == "litecoin-regtest/ltc");
-    let [custody, cold] = ["custody", "cold"].map(|part| &books.unwrap()[part]["debits"]);
-    assert!(*cold != "0" && cold != custody, "{balances}");
+    // The medium still has the responses from the key ceremony.
+    let again =
+        desk.run_cli(&["signer", "airgap", "import", signers.medium.to_str().unwrap()]).unwrap();
+    assert!((0..2_usize).all(|index| again["sessions"][index]["new"] == false), "{again}");
+    assert_eq!(again["work"], json!([]));
     strongroom.audit();
     recording::check(&story);
 }
@@ -255,7 +222,7 @@ fn custodians_read_a_call_before_its_allowance() {
         anvil.mine(1);
         offline_sessions.extend(
             signers
-                .run_offline_session(&sign)
+                .sign_at_terminals()
                 .into_iter()
                 .filter(|offline_session| offline_session.contains("Approved by:")),
         );

@@ -328,11 +328,9 @@ impl AirgapExport {
         check_size(Content::Ours, terminal_size())?;
         let mut data = Vec::new();
         self.write(session, signer, Path::new("QR codes"), &mut data)?;
-        writeln!(
-            io::stderr(),
-            "On the signer's host: strongroom-signer airgap sign --data DATA --scan"
-        )?;
-        Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?)
+        show((Content::Ours, &data), &mut io::stdout(), until_enter())?;
+        let import = "zbarcam --raw | strongroom signer airgap import";
+        Ok(writeln!(io::stderr(), "Next, when the session is over: {import}")?)
     }
 
     /// Replaces the file at `path` atomically, and returns the number of entries in it.

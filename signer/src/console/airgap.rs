@@ -271,6 +271,8 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     }
     screen
         .print_line("Next, on a connected host: zbarcam --raw | strongroom signer airgap import")?;
+    // The codes clear the screen. If the input has ended, they are shown all the same.
+    let _ = screen.prompt("Press Enter to show the QR codes, and again once they are imported.");
     // `show_responses` also reads standard input, and would deadlock on this lock.
     drop(input);
     show_responses(&completed_session)

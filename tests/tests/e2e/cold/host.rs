@@ -105,11 +105,12 @@ impl SignerHost {
         }
         terminal.respond("Number on the seed bag:", "004417");
         while let (0, shown) =
-            terminal.until(&["for another offline session:", "| strongroom signer airgap import"])
+            terminal.until(&["for another offline session:", "once they are imported. "])
         {
             let (_, request) = shown.rsplit_once("Type `").unwrap();
             terminal.enter(&decide(request.split('`').next().unwrap()));
         }
+        terminal.enter("");
         let imported = scan(desk, &mut terminal);
         let shown = terminal.recording();
         terminal.enter("");

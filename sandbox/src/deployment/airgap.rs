@@ -32,6 +32,15 @@ static UNSHARE_OPTIONS: LazyLock<Option<&[&str]>> = LazyLock::new(|| {
     })
 });
 
+/// Returns whether a new network namespace has only the loopback interface. Some kernels add tunnel
+/// interfaces, which the signer may take for a network.
+fn can_remove_network() -> bool {
+    UNSHARE_OPTIONS.is_some_and(|options| {
+        let table = run(Command::new("unshare").args(options).args(["cat", "/proc/self/net/dev"]));
+        table.lines().skip(2).all(|line| line.trim_start().starts_with("lo:"))
+    })
+}
+
 /// The host of an air-gapped signer. No process runs between its sessions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AirGappedHost {
@@ -56,7 +65,7 @@ impl AirGappedHost {
     pub fn create(binaries: &Binaries, root: &Path, name: &str, mut custodians: [&str; 2]) -> Self {
         let directory = root.join(name);
         fs::create_dir_all(&directory).expect("a directory");
-        let is_simulated = UNSHARE_OPTIONS.is_none();
+        let is_simulated = !can_remove_network();
         let mut host = Self { name: name.to_owned(), id: String::new(), directory, is_simulated };
         let mut init = host.signer(binaries);
         init.args(["init", name, "--data"]).arg(host.data());

@@ -1,19 +1,21 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
-.PHONY: help quick-start sandbox example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
+.PHONY: help quick-start sandbox demo example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
         regenerate docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-all bench-peers packages
 
 help:
-	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
+	@echo "make quick-start               start the sandbox, with a tour of withdrawals on Bitcoin, Litecoin and Ethereum"
 	@echo "     ONESHOT=1                 ... stop after the last step; exits 0 only if every step succeeded"
 	@echo "     LIGHTNING=1               ... with a deposit and a withdrawal over Lightning"
 	@echo "     GETH=1                    ... with geth instead of anvil as the Ethereum node"
 	@echo "     BITCOIND=1                ... with Bitcoin Core instead of btcd as the Bitcoin node"
-	@echo "make sandbox                   start a local deployment to integrate against, and print its URL and API token"
+	@echo "make sandbox                   start the same local deployment without the tour"
+	@echo "make demo                      list the scenarios: cold storage, failures, audits"
+	@echo "     SCENARIO=halt             ... play one on the running deployment"
 	@echo "make example                   run the example exchange, which uses the Python SDK, in a sandbox of its own"
-	@echo "make stop                      stop either deployment"
+	@echo "make stop                      stop the deployment"
 	@echo "make setup-hsm                 install and check SoftHSM; in a running deployment, generate a key in it"
-	@echo "make setup-approval-workflows  add test destinations to the allowlist by quorum, and show who approves what"
+	@echo "make setup-approval-workflows  add test destinations to the allowlist by quorum"
 	@echo "make create-test-wallets       create a wallet, an account and a deposit address on each network"
 	@echo "make rob                       get a root shell on the server, and try to steal (docs/start/attack.md)"
 	@echo "make screenshots               replace the pictures in docs/screenshots"
@@ -50,11 +52,17 @@ quick-start:
 		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
 
 sandbox:
-	@scripts/build binaries softhsm litecoind anvil
+	@scripts/build binaries softhsm litecoind anvil bitcoin
 	@$(SANDBOX) --detach
 
+# This doesn't rebuild, because the running deployment admits only its own build of the signer.
+demo:
+	@test -x $(SANDBOX) || { echo "Start the deployment first, with: make quick-start" >&2; exit 1; }
+	@$(if $(filter regulator,$(SCENARIO)),scripts/install postgres)
+	@$(SANDBOX) demo $(SCENARIO)
+
 example:
-	@scripts/build binaries softhsm litecoind anvil python_sdk
+	@scripts/build binaries softhsm litecoind anvil bitcoin python_sdk
 	@STRONGROOM_SANDBOX=$(SANDBOX) .tools/sdk/bin/python examples/exchange/exchange.py
 
 stop:

@@ -18,11 +18,41 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use strongroom_domain::Date;
 
-use crate::deployment::{Deployment, Desk, User};
+use crate::deployment::{Deployment, Desk, User, write_private};
 use crate::regtest::{
     LightningNetwork,
     process::{Process, free_port},
 };
+
+/// The integrator's order callback, against which auto-approvers check each order.
+#[derive(Clone)]
+pub struct OrderCallback {
+    /// The URL to which `/EXTERNAL_ID` is appended.
+    pub url: String,
+    /// The bearer token that it requires.
+    pub token: Option<String>,
+}
+
+impl OrderCallback {
+    /// Enrolls `auto-approver-NUMBER`, and starts it in a directory of that name.
+    pub(crate) fn start_auto_approver(
+        &self,
+        deployment: &Deployment,
+        number: u8,
+    ) -> (User, Process) {
+        let (desk, name) = (&deployment.desk, format!("auto-approver-{number}"));
+        let directory = deployment.root.join(&name);
+        std::fs::create_dir_all(&directory).expect("a directory");
+        let user = User::auto_approver(deployment, &name);
+        let mut command = user.follow(&desk.binaries, &desk.url, &self.url);
+        if let Some(token) = &self.token {
+            let file = directory.join("orders.token");
+            write_private(&file, token);
+            command.arg("--orders-token-file").arg(file);
+        }
+        (user, Process::start(command, &directory, || true))
+    }
+}
 
 /// Two `strongroom approval auto` processes, which run until this is dropped.
 pub struct AutoApprovers {
@@ -36,18 +66,13 @@ pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 impl AutoApprovers {
     /// Enrolls and starts the auto-approvers, and makes them the approvers of Lightning payments.
     pub fn start(strongroom: &Deployment) -> Self {
-        let desk = &strongroom.desk;
-        let auto_approvers = ["auto-approver-1", "auto-approver-2"]
-            .map(|name| User::auto_approver(strongroom, name));
-        ask_auto_approvers(desk);
         let port = free_port();
         let orders = serve_orders(port);
-        let accounting = format!("http://127.0.0.1:{port}/orders");
-        let start = |auto_approver: User| {
-            let command = auto_approver.follow(&desk.binaries, &desk.url, &accounting);
-            Process::start(command, &strongroom.root, || true)
-        };
-        Self { _processes: auto_approvers.map(start), orders }
+        let callback =
+            OrderCallback { url: format!("http://127.0.0.1:{port}/orders"), token: None };
+        let processes = [1, 2].map(|number| callback.start_auto_approver(strongroom, number).1);
+        ask_auto_approvers(&strongroom.desk);
+        Self { _processes: processes, orders }
     }
 
     /// Gives a withdrawal request an external ID and an order date, and records it in the

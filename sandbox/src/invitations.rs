@@ -1,5 +1,4 @@
-//! Invites users, who enroll through a link. The quick start ends by printing such links, and then
-//! plays everyone else: it approves the newcomers' proposals and mines blocks.
+//! Invites users, who enroll through a link.
 
 #![allow(
     clippy::expect_used,
@@ -9,7 +8,6 @@
 )]
 
 use serde_json::{Value, json};
-use strongroom_domain::Asset;
 use uuid::Uuid;
 
 use crate::{
@@ -104,49 +102,6 @@ impl Desk {
         }
         Ok(())
     }
-
-    /// Adds the first approver's vote to each screening or hold decision that one compliance
-    /// officer has approved. Stops at the first error.
-    fn second_decisions(&self) -> anyhow::Result<()> {
-        let colleague = &self.institution.approvers[0];
-        for kind in ["screening", "hold_deposit"] {
-            let proposals =
-                self.initiator().try_get(&format!("/approvals?state=pending&kind={kind}"))?;
-            for proposal in proposals.body["data"].as_array().into_iter().flatten() {
-                let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
-                    continue;
-                };
-                if first["vote"] == "approve" && first["approver_id"] != colleague.id.as_str() {
-                    self.approve_as(colleague, &text(proposal, "id"))
-                        .map_err(anyhow::Error::msg)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Approves every proposal of the third approver, who is the quick start's newcomer, as the
-    /// first two. Tries every proposal, and then returns the first error.
-    fn approve_newcomers_proposals(&self) -> anyhow::Result<()> {
-        let approvers = &self.institution.approvers;
-        let proposals = self.initiator().try_get("/approvals?state=pending")?;
-        let mut outcome = Ok(());
-        for proposal in proposals.body["data"].as_array().into_iter().flatten() {
-            if proposal["initiator_id"] != approvers[2].id.as_str() {
-                continue;
-            }
-            for colleague in &approvers[..2] {
-                let id = colleague.id.as_str();
-                let mut group = proposal["approver_ids"].as_array().into_iter().flatten();
-                let mut votes = proposal["votes"].as_array().into_iter().flatten();
-                if group.any(|member| member == id) && votes.all(|vote| vote["approver_id"] != id) {
-                    let approval = self.approve_as(colleague, &text(proposal, "id"));
-                    outcome = outcome.and(approval.map(drop).map_err(anyhow::Error::msg));
-                }
-            }
-        }
-        outcome
-    }
 }
 
 impl Deployment {
@@ -162,7 +117,7 @@ impl Deployment {
             "invitation": viewer.hash,
         });
         desk.change_users(&json!({ "enroll": user }));
-        self.name_users(&id);
+        self.name_users(json!({ &desk.institution.initiator.id: "Tomás Rey" }));
         let asset = payment.custody.network.native_asset();
         // A velocity limit that the withdrawal doesn't reach, so that the console has one to show.
         let max = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
@@ -186,18 +141,17 @@ impl Deployment {
         Newcomers { viewer: link(&viewer.custody), approver: link(&approver), transfer, proposal }
     }
 
-    /// Stores the users' display names for the console.
-    fn name_users(&self, viewer: &str) {
-        let institution = &self.desk.institution;
-        let [first, second, third] = &institution.approvers[..] else {
-            panic!("there are three approvers")
-        };
-        let names = json!({
-            &first.id: "Anna Keller", &second.id: "Jonas Brandt", &third.id: "Priya Nair",
-            &institution.initiator.id: "Tomás Rey", &institution.officer.id: "Marit Lindqvist",
-            &institution.auditor.id: "David Okafor", &institution.administrator.id: "Ines Moreau",
-            viewer: "Henrik Dahl",
-        });
+    /// Stores display names for the console, given as an object with user IDs as keys.
+    pub(crate) fn name_users(&self, mut names: Value) {
+        // The command replaces all names.
+        for user in self.desk.run_cli(&["user", "list"]).expect("users").as_array().expect("a list")
+        {
+            if let Some(id) = user["user"].as_str().filter(|id| names[id].is_null())
+                && user["name"].is_string()
+            {
+                names[id] = user["name"].clone();
+            }
+        }
         let file = self.root.join("names.json");
         std::fs::write(&file, names.to_string()).expect("a file");
         let mut store = self.desk.binaries.server();
@@ -205,21 +159,6 @@ impl Deployment {
         let output = store.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
         std::fs::remove_file(&file).expect("a removed file");
-    }
-
-    /// Plays everyone else while a newcomer explores the console. It approves new approval keys,
-    /// compliance decisions and the invited approver's proposals, and mines broadcast withdrawals.
-    /// Returns the first error.
-    pub fn attend(&self) -> anyhow::Result<()> {
-        self.desk.approve_keys()?;
-        self.desk.second_decisions()?;
-        let sent = self.desk.initiator().try_get("/transactions?state=broadcast")?;
-        for transfer in sent.body["data"].as_array().into_iter().flatten() {
-            let asset: Asset = text(transfer, "asset").parse().expect("an asset");
-            self.networks.mine(asset.network(), 1);
-        }
-        // Last, so that a proposal that can't be approved doesn't prevent mining.
-        self.desk.approve_newcomers_proposals()
     }
 }
 

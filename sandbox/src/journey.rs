@@ -1,5 +1,5 @@
 //! The steps from a new key to a confirmed withdrawal, performed through REST and the CLI as users
-//! would. The quick start and the end-to-end tests share them. Each step asserts its result.
+//! would. The demo and the end-to-end tests share them. Each step asserts its result.
 //!
 //! A [`Desk`] acts as the institution's users. A [`Deployment`] also has the processes and chain
 //! nodes, so it can make deposits and wait for blocks.
@@ -108,20 +108,29 @@ impl Desk {
         for approver in self.institution.approvers.iter().take(2) {
             let key = approver.approval_key();
             let client = self.client(approver);
-            let read = || text(&client.get(&format!("{path}/message")).ok(), "message");
+            let read = || client.get(&format!("{path}/message"));
             // Some approval messages include state that can change at any moment, such as the
             // builds that signers run. A user would then read the new message and sign again.
             let response = loop {
-                let approval_message = read();
-                let signature = key.sign(&approval_message);
+                let shown = read();
+                let Some(message) = shown.body["message"].as_str() else { break shown };
+                let signature = key.sign(message);
                 let body =
                     json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
-                if response.body["code"] != "approval_signature" || read() == approval_message {
+                if response.body["code"] != "approval_signature"
+                    || read().body["message"] == message
+                {
                     break response;
                 }
             };
-            response.ok();
+            // In the sandbox these approvers are bots, which may have been quicker.
+            let has_approved = || {
+                let approval = client.get(&path).ok();
+                let mut votes = approval["votes"].as_array().expect("a list").iter();
+                votes.any(|vote| vote["approver_id"] == *approver.id && vote["vote"] == "approve")
+            };
+            assert!(response.status < 300 || has_approved(), "{response:?}");
         }
     }
 

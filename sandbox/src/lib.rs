@@ -18,6 +18,7 @@ pub mod invitations;
 pub mod journey;
 pub mod logged;
 pub mod mirror_lag;
+pub mod patience;
 pub mod patroni;
 pub mod reasons;
 pub mod regtest;

@@ -10,12 +10,11 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 
-use crate::journey::TIMEOUT;
+use crate::patience::wait_for;
 use crate::regtest::find;
 use crate::regtest::process::{Process, ScratchDirectory, free_port, request, responds};
 use strongroom_store_testkit::postgres::{Cluster, programs};
@@ -194,17 +193,5 @@ impl PatroniNode {
         });
         std::fs::write(directory.join("patroni.yml"), settings.to_string()).expect("a file");
         Self { patroni: None, database, port, rest_port }
-    }
-}
-
-/// Polls `look` until it returns a value. Panics after [`TIMEOUT`].
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(value) = look() {
-            return value;
-        }
-        assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(100));
     }
 }

@@ -1,5 +1,4 @@
-//! Takes the documentation's screenshots, as the approver and the compliance officer whom the quick
-//! start has invited.
+//! Takes the documentation's screenshots and the README's animation, as the demo's visitor.
 
 #![allow(
     clippy::expect_used,
@@ -8,20 +7,16 @@
     reason = "a failed step ends the program"
 )]
 
-use std::{
-    path::Path,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path, time::Duration};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     animation::Animation,
     browser::{Browser, Window},
-    deployment::Deployment,
-    invitations::Newcomers,
-    journey::TIMEOUT,
+    deployment::demo::DemoDesk,
+    journey::{TIMEOUT, text},
+    patience::wait_until,
 };
 
 const LIGHT: Window = Window::DESK;
@@ -35,61 +30,61 @@ const SCREENSHOTS: &[(&str, &str, Window)] = &[
     ("withdrawals", "/withdrawals", LIGHT),
     ("security-light", "/security", LIGHT),
     ("policy", "/policy", LIGHT),
-    ("report", "/reports?period=quarter_to_date", LIGHT),
+    ("report", "/reports", LIGHT),
     ("compliance-light", "/compliance", LIGHT),
     ("approval-phone", "/approvals/{proposal}", PHONE),
 ];
 
-impl Deployment {
-    /// Accepts the invitations of the approver and of the compliance officer, and replaces the
-    /// files in `directory`.
-    pub fn take_screenshots(&self, newcomers: &Newcomers, officer_link: &str, directory: &Path) {
-        std::fs::create_dir_all(directory).expect("a directory");
-        self.picture_custody(newcomers, directory);
-        self.picture_decision(officer_link, directory);
+impl DemoDesk {
+    /// Returns the audit controls' results, once they cover the whole log as it is now.
+    pub fn current_controls(&self) -> Value {
+        let api = self.desk.auditor();
+        let head = api.get("/log/head").ok()["position"].as_u64();
+        let is_current = |report: &Value| report["log"]["after"]["size"].as_u64() >= head;
+        api.wait("/controls", 2 * TIMEOUT, is_current)["controls"].take()
     }
 
-    fn picture_custody(&self, newcomers: &Newcomers, directory: &Path) {
+    /// Signs in as the visitor, approves a withdrawal that has one vote, and replaces the files in
+    /// `directory`.
+    pub fn take_screenshots(&self, transfer: &str, proposal: &str, directory: &Path) {
+        fs::create_dir_all(directory).expect("a directory");
+        let save = |browser: &Browser, name: &str| {
+            fs::write(directory.join(format!("{name}.png")), browser.picture()).expect("a file");
+        };
+        let links = self.control("invite", &json!({}));
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
-        browser.enroll(&newcomers.approver, "newcomer");
-        browser.goto(&self.server.page("/passkey"));
-        browser.create_approval_key();
-        self.desk.approve_keys().expect("an approved key");
-        let is_checked = |report: &Value| report["controls"].is_array();
-        self.desk.initiator().wait("/controls", TIMEOUT, is_checked);
+        enroll_with_key(&browser, &text(&links, "url"), &self.origin);
+        let api = self.desk.auditor();
+        wait_until("the key's approval", || {
+            api.list("/approvals?state=pending&kind=users").is_empty()
+        });
+        self.current_controls();
         for (name, path, window) in SCREENSHOTS {
             browser.resize(*window);
-            let path = path.replace("{proposal}", &newcomers.proposal);
-            browser.goto(&self.server.page(&path));
-            std::fs::write(directory.join(format!("{name}.png")), browser.picture())
-                .expect("a file");
+            browser.goto(&format!("{}{}", self.origin, path.replace("{proposal}", proposal)));
+            save(&browser, name);
         }
-    }
+        animate_withdrawal(&browser, &self.origin, transfer, directory);
 
-    /// Captures the review of the held deposit. The compliance officer gets an approval key first,
-    /// so that the page doesn't prompt for one.
-    fn picture_decision(&self, officer_link: &str, directory: &Path) {
-        let (pages, _) = officer_link.split_once("/enroll").expect("an invitation's link");
-        let browser = Browser::open(LIGHT);
-        let _authenticator = browser.authenticator();
-        browser.enroll(officer_link, "officer");
-        let keys_page = format!("{pages}/passkey");
-        browser.goto(&keys_page);
-        browser.create_approval_key();
-        self.desk.approve_keys().expect("an approved key");
-        let began = Instant::now();
-        while browser.await_text(".head", "You have").contains("no key") {
-            assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
-            sleep(Duration::from_millis(200));
-            browser.goto(&keys_page);
-        }
-        browser.goto(&format!("{pages}/reviews"));
+        browser.resize(LIGHT);
+        enroll_with_key(&browser, &text(&links, "compliance_url"), &self.compliance_origin);
+        wait_until("the compliance server to learn of the key", || {
+            browser.goto(&format!("{}/passkey", self.compliance_origin));
+            !browser.await_text(".head", "You have").contains("no key")
+        });
+        browser.goto(&format!("{}/reviews", self.compliance_origin));
         browser.await_shown("main tbody a").click();
         browser.await_text("#decision", "Your decision");
-        std::fs::write(directory.join("compliance-decision.png"), browser.picture())
-            .expect("a file");
+        save(&browser, "compliance-decision");
     }
+}
+
+/// Accepts an invitation, and creates an approval key, which the bots then approve.
+fn enroll_with_key(browser: &Browser, link: &str, origin: &str) {
+    browser.enroll(link, "alice");
+    browser.goto(&format!("{origin}/passkey"));
+    browser.create_approval_key();
 }
 
 /// Casts the last vote on a withdrawal, and records it up to its confirmation in `withdrawal.svg`.
@@ -121,13 +116,10 @@ fn animate_withdrawal(browser: &Browser, console: &str, transfer: &str, director
     browser.await_text("#result.good", "The quorum is reached.");
     capture("body", 2);
 
-    let began = Instant::now();
-    browser.goto(&withdrawal_page);
-    while !browser.await_shown(".steps").text().contains("In block") {
-        assert!(began.elapsed() < TIMEOUT, "the withdrawal must confirm");
-        sleep(Duration::from_millis(500));
+    wait_until("the withdrawal's confirmation", || {
         browser.goto(&withdrawal_page);
-    }
+        browser.await_shown(".steps").text().contains("In block")
+    });
     capture("body", 5);
     animation.save(&directory.join("withdrawal.svg"));
 }

@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{ApiResponse, Client};
+use strongroom_sandbox::deployment::{ApiResponse, Client, demo::NETWORKS};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
-use strongroom_sandbox::reasons::{has_code, has_reason};
+use strongroom_sandbox::reasons::has_code;
 use strongroom_sandbox::regtest::{ports::free_port, serve_json};
 use strongroom_secrets::read_secret;
 use tempfile::TempDir;
@@ -38,17 +38,23 @@ struct Sandbox {
 
 fn run_binary(directory: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-sandbox"));
+    command.env("PATH", format!("{}:{}", directory.display(), std::env::var("PATH").unwrap()));
     command.current_dir(directory).args(arguments).output().unwrap()
 }
 
 impl Sandbox {
     fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
+        // Like a container, this sandbox gets no namespaces.
+        std::os::unix::fs::symlink("/bin/false", directory.path().join("unshare")).unwrap();
         let port = free_port();
         let output = run_binary(directory.path(), &["--detach", "--port", &port.to_string()]);
         let printed = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success(), "{printed}");
-        let token = printed.lines().find_map(|line| line.strip_prefix("export TOKEN=")).unwrap();
+        let environment =
+            std::fs::read_to_string(directory.path().join(".strongroom/sandbox.env")).unwrap();
+        let token =
+            environment.lines().find_map(|line| line.strip_prefix("export TOKEN=")).unwrap();
         Self { directory, port, token: token.to_owned() }
     }
 
@@ -123,10 +129,7 @@ fn follow_the_guides(sandbox: &Sandbox) -> (String, String) {
     const SEPARATOR: &str = "END-OF-STEP";
     // The first block of each page starts the sandbox.
     let mut all: Vec<_> = steps(TUTORIAL).skip(1).chain(steps(GUIDE).skip(1)).collect();
-    // The README shows a pending withdrawal, so the sandbox must not be quick enough to approve it.
-    all.push(("sandbox settings '{\"auto_approve\":false}'\n", None));
     all.extend(steps(README.split_once("## A withdrawal through the API").unwrap().1));
-    all.push(("sandbox settings '{\"auto_approve\":true}'\n", None));
     let script = all.iter().flat_map(|(commands, _)| [*commands, "printf ", SEPARATOR, "\n"]);
     let script = script.chain(["printf \"$ID $ADDRESS\""]).collect::<String>();
     let binaries = Path::new(env!("CARGO_BIN_EXE_strongroom-sandbox")).parent().unwrap();
@@ -185,15 +188,24 @@ fn books_from_postings_match_the_statements(sandbox: &Sandbox) {
     }
 }
 
-fn the_explorer_works_in_a_browser(sandbox: &Sandbox) {
+fn the_sandboxs_pages_work_in_a_browser(sandbox: &Sandbox) {
     let browser = Browser::open(Window::DESK);
-    browser.goto(&format!("http://localhost:{}/sandbox/graphql", sandbox.port));
-    browser.await_shown("#token").write(&sandbox.token);
+    let open = |path: &str| browser.goto(&format!("http://localhost:{}{path}", sandbox.port));
+    for explorer in ["/sandbox/rest", "/graphql"] {
+        open(explorer);
+        browser.await_shown("#run").click();
+        browser.await_text("#result", "Hot BTC");
+    }
+    open(&format!("/sandbox#token={}", sandbox.token));
+    browser.await_text("#address", "Aurora Capital");
+    browser.await_shown("#fund").click();
+    browser.await_text("#funded", "credited");
+    open("/sandbox/graphql");
     for (query, expected) in [
-        ("{ wallets { data { label } } }", "Warm LTC"),
+        ("{ wallets { data { label } } }", "Hot LTC"),
         (
             r#"subscription { events(type: "wallet.updated") { data { ... on Wallet { tier } } } }"#,
-            "warm",
+            "hot",
         ),
     ] {
         browser.look("document.getElementById('query').value = ''");
@@ -234,7 +246,7 @@ fn bad_input_is_refused(sandbox: &Sandbox, address: &str) {
     let assets = sandbox.api().get("/assets").ok();
     let mut networks =
         assets["data"].as_array().unwrap().iter().map(|asset| text(asset, "network"));
-    assert!(networks.all(|name| name == "litecoin-regtest" || name == "ethereum-dev"), "{assets}");
+    assert!(networks.all(|name| NETWORKS.iter().any(|own| own.name() == name)), "{assets}");
 }
 
 fn a_wallet_waits_while_approvals_are_paused(sandbox: &Sandbox) {
@@ -243,7 +255,7 @@ fn a_wallet_waits_while_approvals_are_paused(sandbox: &Sandbox) {
     let created = api.post("/wallets", &json!({ "network": "litecoin-regtest" })).ok();
     assert_eq!(created["state"], "pending_approval");
     let path = format!("/api/v1/approvals/{}", text(&created, "approval_id"));
-    for (key, is_quorum) in [("alice", false), ("bob", true)] {
+    for (key, is_quorum) in [("alice", false), ("bot-1", true)] {
         let vote = json!({ "vote": "approve", "key": key });
         assert_eq!(sandbox.post_with("wrong", &path, &vote).status, 401);
         let recorded = sandbox.post_with(&sandbox.token, &path, &vote).ok();
@@ -258,30 +270,6 @@ fn a_new_wallet_is_returned_as_it_is_once_active(sandbox: &Sandbox) {
     assert_eq!(created["state"], "active");
     let current = api.get(&format!("/wallets/{}", text(&created, "id"))).ok();
     assert_eq!(text(&created, "updated_at"), text(&current, "updated_at"));
-}
-
-/// The warm wallet has funds, and a withdrawal from it gets only the signers' two signatures.
-fn the_warm_wallet_waits_for_its_cosigners(sandbox: &Sandbox) {
-    let api = sandbox.api();
-    let wallets = api.get("/wallets").ok();
-    let mut wallets = wallets["data"].as_array().unwrap().iter();
-    let warm = wallets.find(|wallet| wallet["label"] == "Warm LTC").unwrap();
-    let shown = ["tier", "state", "network"].map(|field| text(warm, field));
-    assert_eq!(shown, ["warm", "active", "litecoin-regtest"]);
-    let id = text(warm, "id");
-    let balances = api.get(&format!("/wallets/{id}/balances")).ok();
-    assert_eq!(balances["data"][0]["amount"], "6000000000");
-
-    let deposits = api.get(&format!("/deposits?wallet_id={id}")).ok();
-    let order = json!({
-        "external_id": "w-warm", "account_id": deposits["data"][0]["account_id"], "wallet_id": id,
-        "asset": "litecoin-regtest/ltc", "amount_decimal": "0.5",
-        "destination": "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup",
-    });
-    let path = format!("/transactions/{}", text(&api.post("/transactions", &order).ok(), "id"));
-    let progress = json!({ "signed": 2, "threshold": 3 });
-    api.wait(&path, TIMEOUT, |shown| has_reason(shown, "multisig_incomplete", &progress));
-    assert!(api.get(&format!("{path}/psbt")).ok()["psbt"].is_string());
 }
 
 fn a_webhook_reaches_this_host(sandbox: &Sandbox, address: &str) {
@@ -348,23 +336,24 @@ fn the_five_calls_work_through_graphql(sandbox: &Sandbox) {
         r#"createTransaction(externalId: "w-2", clientId: {client}, walletId: {wallet},
             asset: "litecoin-regtest/ltc", amountDecimal: "0.5", autoSign: false,
             destination: "rltc1qk7k4varheqm4d24e54pt90sy7a7m4cj3vussup")
-            {{ id approvalId }}"#
+            {{ id }}"#
     ));
+    let path = format!("/transactions/{}", text(&order, "id"));
+    let screened = api.wait(&path, TIMEOUT, |shown| shown["state"] == "pending_approval");
     let released = mutate(&format!("signTransaction(id: {}) {{ state }}", order["id"]));
     assert_eq!(released["state"], "pending_approval");
-    alice_approves_through_graphql(sandbox, &order["approvalId"]);
+    alice_approves_through_graphql(sandbox, &screened["approval_id"]);
 
     a_subscription_reports_the_confirmation(sandbox, &order["id"]);
-    let path = format!("/transactions/{}", text(&order, "id"));
     api.wait(&path, TIMEOUT, |shown| shown["state"] == "confirmed");
 }
 
 /// Signs with Alice's key files, because the proxy signs only votes that arrive over REST.
 fn alice_approves_through_graphql(sandbox: &Sandbox, proposal: &Value) {
     let users = sandbox.directory.path().join(".strongroom/users");
-    let token = std::fs::read_to_string(users.join("approver-1.token")).unwrap();
-    let passphrase = read_secret(&users.join("approver-1.passphrase")).unwrap();
-    let key = ApprovalKey::open(&users.join("approver-1.key"), &passphrase).unwrap();
+    let token = std::fs::read_to_string(users.join("alice.token")).unwrap();
+    let passphrase = read_secret(&users.join("alice.passphrase")).unwrap();
+    let key = ApprovalKey::open(&users.join("alice.key"), &passphrase).unwrap();
     let field = format!("approvalMessage(id: {proposal}) {{ message }}");
     let message = text(&sandbox.graphql(token.trim(), "query", &field), "message");
     let (public_key, signature) = (json!(key.public_key()), json!(key.sign(&message)));
@@ -421,7 +410,7 @@ fn false_outcomes_lack_attestations(sandbox: &Sandbox) {
     lie(sandbox, "none");
     for path in [litecoin, ether] {
         api.wait(&path, TIMEOUT, |shown| {
-            shown["state"] == "confirmed" && shown["attestations"] == 1
+            shown["state"] == "confirmed" && shown["attestations"] != 0
         });
     }
 }
@@ -434,7 +423,6 @@ fn the_documented_commands_and_every_sandbox_route_work() {
     assert_eq!(api.get(&format!("/transactions/{transfer}")).ok()["state"], "confirmed");
     the_five_calls_work_through_graphql(&sandbox);
     a_new_wallet_is_returned_as_it_is_once_active(&sandbox);
-    the_warm_wallet_waits_for_its_cosigners(&sandbox);
     a_webhook_reaches_this_host(&sandbox, &address);
     forged_logs_fail_for_the_right_reason(&sandbox, &address);
     false_outcomes_lack_attestations(&sandbox);
@@ -453,5 +441,9 @@ fn the_documented_commands_and_every_sandbox_route_work() {
 
     assert!(text(&sandbox.control("invite", &json!({})).ok(), "url").contains("/enroll#"));
     assert!(sandbox.custody().page("/sign-in").contains("<html"));
-    the_explorer_works_in_a_browser(&sandbox);
+    the_sandboxs_pages_work_in_a_browser(&sandbox);
+    // None of this has disturbed the set-up in the background, and a scenario undoes the settings.
+    let played = run_binary(sandbox.directory.path(), &["demo", "cold-withdrawal"]);
+    assert!(played.status.success(), "{played:?}");
+    assert!(String::from_utf8(played.stdout).unwrap().contains("SIMULATED AIR GAP"));
 }

@@ -1,5 +1,5 @@
-//! The quick start as a new user runs it: in the background, followed by the other `make` targets
-//! and a withdrawal.
+//! The quick start as a new user runs it: the tour, the dashboards, every scenario, and the other
+//! `make` targets.
 
 #![expect(
     clippy::unwrap_used,
@@ -7,16 +7,20 @@
     reason = "clippy treats helpers of an integration test as product code"
 )]
 
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use strongroom_domain::Network;
-use strongroom_sandbox::deployment::Desk;
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text, unowned_address};
+use serde_json::json;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::demo::DemoDesk;
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
-const NETWORK: Network = Network::LITECOIN_REGTEST;
+/// The controls that need certified hardware, or that no wallet with an HSM key passes.
+const UNPASSABLE_CONTROLS: [&str; 2] =
+    ["keys-are-in-validated-modules", "keys-need-several-signers"];
 
 /// Of the 100 lines that `make quick-start` may print, this leaves 25 to the installation and the
 /// build.
@@ -26,9 +30,23 @@ const MAX_LINES: usize = 75;
 struct QuickStart(PathBuf);
 
 impl QuickStart {
-    fn output(&self, arguments: &[&str]) -> Output {
+    fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-sandbox"));
-        command.arg("--root").arg(&self.0).args(arguments).output().unwrap()
+        command.arg("--root").arg(&self.0).args(arguments);
+        command
+    }
+
+    fn output(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
+    }
+
+    /// Kills a scenario once it has printed `marker`.
+    fn interrupt(&self, scenario: &str, marker: &str) {
+        let mut child = self.command(&["demo", scenario]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains(marker)));
+        child.kill().unwrap();
+        child.wait().unwrap();
     }
 
     fn succeeds(&self, arguments: &[&str]) -> String {
@@ -36,6 +54,26 @@ impl QuickStart {
         let [stdout, stderr] = [stdout, stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         assert!(status.success() && stderr.is_empty(), "{arguments:?}: {stderr}{stdout}");
         stdout
+    }
+
+    fn scenarios(&self) -> Vec<String> {
+        let listing = self.succeeds(&["demo"]);
+        let lines = listing.lines().take_while(|line| !line.is_empty());
+        lines.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
+    }
+
+    /// Plays scenarios, which check their own outcomes, and follows their two links.
+    fn play(&self, scenarios: impl IntoIterator<Item = String>) {
+        let demo = DemoDesk::open(&self.0).unwrap();
+        for name in scenarios {
+            let output = self.succeeds(&["demo", &name]);
+            let link = |label: &str| {
+                output.rsplit_once(label).unwrap().1.split_whitespace().next().unwrap()
+            };
+            demo.desk.auditor().page(link(&format!("\nConsole  {}", demo.origin)));
+            let guide = link("\nGuide").split('#').next().unwrap();
+            assert!(Path::new("..").join(guide).is_file(), "{guide}");
+        }
     }
 }
 
@@ -49,7 +87,7 @@ impl Drop for QuickStart {
 fn take_a_signers_port(root: &Path) -> TcpListener {
     let started = Instant::now();
     loop {
-        let config = std::fs::read_to_string(root.join("signer-1/signer.toml")).unwrap_or_default();
+        let config = std::fs::read_to_string(root.join("zurich-1/signer.toml")).unwrap_or_default();
         if let Some((address, _)) =
             config.strip_prefix("listen = \"").and_then(|rest| rest.split_once('"'))
         {
@@ -60,30 +98,67 @@ fn take_a_signers_port(root: &Path) -> TcpListener {
     }
 }
 
-/// Pays a new address from the account of the tour's first withdrawal.
-fn pay_a_newly_allowlisted_address(desk: &Desk) {
-    let transfers = desk.initiator().get("/transactions?state=confirmed").ok();
-    let mut transfers = transfers["data"].as_array().unwrap().iter();
-    let asset = NETWORK.native_asset().to_string();
-    let earlier = transfers.find(|transfer| transfer["asset"] == asset.as_str()).unwrap();
-    let custody = Custody {
-        network: NETWORK,
-        wallet: text(earlier, "wallet_id"),
-        account: text(earlier, "account_id"),
-        key: String::new(),
-        address: String::new(),
+/// The README's excerpt must be the tour's output, up to each txid.
+fn the_readme_quotes(output: &str) {
+    let (_, excerpt) = include_str!("../../README.md").split_once("```text\n").unwrap();
+    for line in excerpt.lines().take_while(|line| *line != "```").filter(|line| *line != "…") {
+        let stable = line.split("txid").next().unwrap().split("http").next().unwrap();
+        assert!(output.contains(stable), "{line}");
+    }
+}
+
+fn the_configuration_is_exemplary(demo: &DemoDesk) {
+    let mut check = demo.desk.binaries.server();
+    check.args(["check", "--config"]).arg(demo.root.join("server/strongroom.toml"));
+    let report = String::from_utf8(check.output().unwrap().stdout).unwrap();
+    assert!(report.contains("ok       policy"), "{report}");
+    let controls = demo.current_controls();
+    let controls = controls.as_array().unwrap().iter();
+    let failed: Vec<_> =
+        controls.filter(|control| control["exceptions_found"] != json!([])).collect();
+    let ids: Vec<_> = failed.iter().map(|control| text(control, "id")).collect();
+    assert_eq!(ids, UNPASSABLE_CONTROLS, "{failed:?}");
+}
+
+/// Opens the printed links without signing in.
+fn a_guest_sees_the_dashboards(output: &str) {
+    let browser = Browser::open(Window::DESK);
+    for (name, expected) in [
+        ("Custody dashboard", "Assets under custody"),
+        ("Security monitor", "vault-oslo"),
+        ("Compliance reports", "Custody report"),
+    ] {
+        browser.goto(output.split_once(name).unwrap().1.split_whitespace().next().unwrap());
+        browser.await_text("main", expected);
+        browser.await_text(".test-banner a", "invitation");
+    }
+    let write = |path: &str, body: &str| {
+        browser.look(&format!(
+            "return fetch('{path}', {{ method: 'POST', body: JSON.stringify({body}), \
+             headers: {{ 'Content-Type': 'application/json' }} }}).then(response => response.json())"
+        ))
     };
-    let destination = unowned_address(NETWORK);
-    desk.allow(&[(NETWORK, destination.clone())]);
-    let (_, _, max_fee) = amounts(NETWORK);
-    let (transfer, proposal) =
-        desk.request_withdrawal(&Payment { custody, destination, amount: 10_000_000, max_fee });
-    desk.approve(&proposal);
-    desk.wait_for(&transfer, &["confirmed"]);
+    assert_eq!(write("/api/v1/clients", "{}")["status"], 401);
+    assert_eq!(write("/sandbox/invite", "{}")["status"], 401);
+    let mutation =
+        write("/graphql", "{ query: 'mutation { createClient(externalId: \"a\") { id } }' }");
+    assert_eq!(mutation["errors"][0]["extensions"]["status"], 403, "{mutation}");
+    browser.close(&["401"]);
+}
+
+/// The bots have left the tour's last withdrawal, and every other vote of hers, to Alice.
+fn only_the_visitor_votes_as_alice(demo: &DemoDesk) {
+    let (api, alice) = (demo.desk.auditor(), &demo.desk.institution.approvers[2]);
+    for approval in api.list("/approvals") {
+        assert!(!approval["votes"].to_string().contains(&alice.id), "{approval}");
+    }
+    let pending = &api.list("/transactions?state=pending_approval")[0];
+    demo.desk.approve_as(alice, &text(pending, "approval_id")).unwrap();
+    demo.desk.wait_for(&text(pending, "id"), &["confirmed"]);
 }
 
 #[test]
-fn a_new_user_pays_an_address_after_the_quick_start() {
+fn a_new_user_sees_the_whole_system_after_the_quick_start() {
     let directory = tempfile::tempdir().unwrap();
     let quick_start = QuickStart(directory.path().join("deployment"));
     let (output, _taken) = std::thread::scope(|scope| {
@@ -94,12 +169,33 @@ fn a_new_user_pays_an_address_after_the_quick_start() {
     assert!(output.contains("Another process took port"));
     assert!(output.lines().count() <= MAX_LINES);
     assert!(!quick_start.output(&["--tour", "--detach"]).status.success(), "it is running");
+    the_readme_quotes(&output);
+    let demo = DemoDesk::open(&quick_start.0).unwrap();
+    a_guest_sees_the_dashboards(&output);
+    the_configuration_is_exemplary(&demo);
 
+    quick_start.play(quick_start.scenarios());
     for part in ["setup-hsm", "setup-approval-workflows", "create-test-wallets"] {
         quick_start.succeeds(&[part]);
     }
-    pay_a_newly_allowlisted_address(&Desk::open(&quick_start.0).unwrap());
-
+    only_the_visitor_votes_as_alice(&demo);
     quick_start.succeeds(&["stop"]);
     assert!(!quick_start.output(&["status"]).status.success());
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_scenarios_can_be_repeated_reordered_and_interrupted() {
+    let directory = tempfile::tempdir().unwrap();
+    let sandbox = QuickStart(directory.path().join("deployment"));
+    sandbox.succeeds(&["--detach"]);
+    sandbox.play(sandbox.scenarios().into_iter().rev().flat_map(|name| [name.clone(), name]));
+
+    sandbox.interrupt("halt", "== A security officer");
+    sandbox.interrupt("hsm-failure", "Paid by the HSM");
+    sandbox.interrupt("cold-withdrawal", "== 1.");
+    // The visitor holds one of the two sessions by hand.
+    let demo = DemoDesk::open(&sandbox.0).unwrap();
+    demo.desk.hold_offline_sessions(&demo.vaults[..1], &directory.path().join("usb"));
+    sandbox.play(["key-rotation", "cold-withdrawal"].map(String::from));
 }

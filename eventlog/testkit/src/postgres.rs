@@ -84,7 +84,9 @@ impl Cluster {
     /// starts.
     pub fn empty(port: u16) -> Self {
         let programs = programs();
-        let directory = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
+        // The sandbox's override of the temporary directory can be too long for a Unix socket.
+        let parent = std::env::temp_dir();
+        let directory = tempfile::TempDir::with_prefix_in("strongroom-postgres-", parent).unwrap();
         // The watchdog removes the directory instead, which also works if this process is killed.
         let directory = directory.keep();
         let watchdog = Command::new("sh")

@@ -203,8 +203,11 @@ impl Desk {
     /// Returns the number of sessions.
     pub fn hold_offline_sessions(&self, hosts: &[AirGappedHost], medium: &Path) -> usize {
         let directory = medium.to_str().expect("a UTF-8 path");
-        let exported =
-            self.run_cli(&["signer", "airgap", "export", "--out", directory]).expect("an export");
+        let exported = match self.run_cli(&["signer", "airgap", "export", "--out", directory]) {
+            // The witnesses are lagging.
+            Err(error) if error.contains("(code unavailable)") => return 0,
+            other => other.expect("an export"),
+        };
         // The files have the signers' IDs, which stay the same if a signer is renamed.
         let files = exported["files"].to_string();
         let due: Vec<_> = hosts.iter().filter(|host| files.contains(&host.id)).collect();

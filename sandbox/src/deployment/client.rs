@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::{journey::text, patience::scaled};
+
 /// A response from the REST API.
 #[derive(Clone, Debug)]
 pub struct ApiResponse {
@@ -45,7 +47,7 @@ impl Client {
         // Idle connections aren't pooled. The runtime runs only during a call, so it would notice
         // too late that the server has closed one.
         let http = reqwest::Client::builder().pool_max_idle_per_host(0);
-        let http = http.timeout(Duration::from_mins(1)).no_proxy().build();
+        let http = http.timeout(scaled(Duration::from_mins(1))).no_proxy().build();
         Self {
             http: http.expect("a client"),
             runtime: runtime.expect("a runtime"),
@@ -71,6 +73,21 @@ impl Client {
     /// Like [`Self::get`], but returns an error if the server is unreachable.
     pub fn try_get(&self, path: &str) -> Result<ApiResponse, reqwest::Error> {
         self.send(self.http.get(format!("{}/api/v1{path}", self.base)))
+    }
+
+    /// Returns the rows of all pages of a list.
+    pub fn list(&self, path: &str) -> Vec<Value> {
+        let path = format!("{path}{}limit=500", if path.contains('?') { '&' } else { '?' });
+        let mut rows = Vec::new();
+        let mut cursor = String::new();
+        loop {
+            let mut page = self.get(&format!("{path}{cursor}")).ok();
+            rows.append(page["data"].as_array_mut().expect("a list"));
+            if page["has_more"] != true {
+                return rows;
+            }
+            cursor = format!("&cursor={}", text(&page, "next_cursor"));
+        }
     }
 
     /// Sends a GET request and returns the raw body. Panics unless the status is 200.
@@ -111,11 +128,16 @@ impl Client {
         self.send(request.header("Idempotency-Key", key).json(body))
     }
 
+    /// Sends a POST request to a path outside the API.
+    pub fn post_outside(&self, path: &str, body: &Value) -> ApiResponse {
+        let sent = self.send(self.http.post(format!("{}{path}", self.base)).json(body));
+        sent.unwrap_or_else(|error| panic!("POST {path}: {error}"))
+    }
+
     /// Sends a GraphQL query or mutation, and returns its `data`. Panics if it has errors.
     pub fn graphql(&self, query: &str) -> Value {
-        let request = self.http.post(format!("{}/graphql", self.base));
-        let sent = self.send(request.json(&serde_json::json!({ "query": query })));
-        let mut response = sent.unwrap_or_else(|error| panic!("{query}: {error}")).ok();
+        let mut response =
+            self.post_outside("/graphql", &serde_json::json!({ "query": query })).ok();
         assert!(response["errors"].is_null(), "{query}: {response}");
         response["data"].take()
     }
@@ -129,7 +151,7 @@ impl Client {
     /// Polls a path until `done` accepts the body, and returns that body. Panics with the last
     /// response if this takes longer than `within`.
     pub fn wait(&self, path: &str, within: Duration, done: impl Fn(&Value) -> bool) -> Value {
-        let started = Instant::now();
+        let (started, within) = (Instant::now(), scaled(within));
         let mut last = None;
         while started.elapsed() < within {
             match self.try_get(path) {

@@ -68,10 +68,21 @@ pub(super) fn enroll_service_account(
     directory: &Path,
     roles: &[&str],
 ) -> String {
-    let desk = &deployment.desk;
-    let service_account = desk.enroll_service(directory, roles);
+    identity_settings(deployment, &deployment.desk.enroll_service(directory, roles))
+}
+
+/// Imports an in-house sanctions list with one address into the compliance server in `directory`.
+pub(super) fn import_list(binaries: &Binaries, directory: &Path, listed: &str, reason: &str) {
+    let list = directory.join("own.csv");
+    std::fs::write(&list, format!("address,reason\n{listed},{reason}\n")).expect("a file");
+    let import = ["sanctions", "import", "own", &list.display().to_string()];
+    told(binaries, &directory.join("compliance.toml"), &import);
+}
+
+/// Returns the first lines of the configuration of a service with this account.
+pub(super) fn identity_settings(deployment: &Deployment, service_account: &str) -> String {
     let server = deployment.server.origin();
-    let genesis = &desk.institution.genesis;
+    let genesis = &deployment.desk.institution.genesis;
     format!(
         "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nservice_account = \"{service_account}\"\nkey = \"key\"\n\
          passphrase_file = \"passphrase\"\n"
@@ -108,9 +119,7 @@ impl ComplianceServer {
         let config = directory.join("compliance.toml");
         let binaries = desk.binaries.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
-        let list = directory.join("own.csv");
-        std::fs::write(&list, format!("address,reason\n{listed},an example\n")).expect("a file");
-        told(&binaries, &config, &["sanctions", "import", "own", &list.display().to_string()]);
+        import_list(&binaries, &directory, listed, "an example");
         let known_as = told(&binaries, &config, &["travel-rule", "certificate"]);
 
         let process = serve(&binaries, &directory);
@@ -140,17 +149,10 @@ impl ComplianceServer {
 
     /// Like [`Self::invite_officer`], for any approver.
     pub fn invite_as_officer(&self, desk: &Desk, user: &str) -> String {
-        self.invite_to_both_consoles(desk, user).0
-    }
-
-    /// Like [`Self::invite_as_officer`], and also returns the invitation's secret for the custody
-    /// server.
-    pub fn invite_to_both_consoles(&self, desk: &Desk, user: &str) -> (String, String) {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
         desk.change_users(&json!({ "change_rights": rights }));
-        let secrets = desk.invite_everywhere(user);
-        (format!("{}/enroll#{}", self.console, secrets.compliance), secrets.custody)
+        format!("{}/enroll#{}", self.console, desk.invite_everywhere(user).compliance)
     }
 
     /// Runs a `strongroom-compliance` subcommand with this server's configuration, and returns its

@@ -45,7 +45,7 @@ impl Desk {
         let path = root.join(FILE);
         let why = |what: &dyn std::fmt::Display| {
             anyhow!(
-                "No deployment is running in {} ({what}). Start one with: make quick-start",
+                "No deployment is running in {} ({what}). Start one with: make sandbox",
                 root.display()
             )
         };
@@ -92,6 +92,12 @@ impl Desk {
         } else {
             Err(String::from_utf8_lossy(&output.stderr).into_owned())
         }
+    }
+
+    /// Runs the CLI as the initiator, and approves the proposal that it creates.
+    pub fn run_and_approve(&self, arguments: &[&str]) {
+        let response = self.run_cli(arguments).unwrap_or_else(|error| panic!("{error}"));
+        self.approve(&text(&response, "id"));
     }
 
     /// Posts a request as the initiator, and approves the proposal that it creates. Returns the

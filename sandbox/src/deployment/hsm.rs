@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{binaries::run, random_text, write_private};
+use super::{binaries::run, random_text, replicate, write_private};
 
 /// The path of the module in Debian's package.
 const MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";
@@ -44,6 +44,15 @@ impl Hsm {
             &random_text(),
         ]));
         hsm
+    }
+
+    /// Creates a token in `directory` with the same PIN and objects.
+    pub(super) fn copy_to(&self, directory: &Path) -> Self {
+        let copy = Self::at(directory);
+        replicate(&self.objects, &copy.objects);
+        std::fs::copy(&self.pin_file, &copy.pin_file).expect("a copy");
+        copy.configure();
+        copy
     }
 
     /// Returns the token in `directory`, if one was created there.

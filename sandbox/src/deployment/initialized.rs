@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use strongroom_domain::Network;
 
-use super::{Binaries, Institution, SignerProcess, write_private};
+use super::{Binaries, Institution, SignerProcess, institution::test_governance, write_private};
 
 /// The users and the signers, which aren't started yet.
 pub(super) struct Initialized {
@@ -33,7 +33,10 @@ impl Initialized {
         networks: &[Network],
     ) -> Self {
         let signers = SignerProcess::init_all(binaries, root);
-        let institution = Institution::initialize(binaries, root, &signers, log, networks);
+        let approvers = ["approver-1", "approver-2", "approver-3"];
+        let institution = Institution::initialize(binaries, root, log, approvers, |institution| {
+            test_governance(institution, &signers, networks)
+        });
         for signer in &signers {
             signer.pin(&institution.genesis);
         }

@@ -59,7 +59,7 @@ pub struct Institution {
 }
 
 impl User {
-    fn new(directory: &Path, name: &str) -> Self {
+    pub(super) fn new(directory: &Path, name: &str) -> Self {
         Self {
             id: Uuid::new_v4().to_string(),
             name: name.to_owned(),
@@ -82,7 +82,13 @@ impl User {
         self
     }
 
-    fn token(&self, binaries: &Binaries, config: &Path, roles: &[&str], options: &[&str]) {
+    pub(super) fn token(
+        &self,
+        binaries: &Binaries,
+        config: &Path,
+        roles: &[&str],
+        options: &[&str],
+    ) {
         drop(std::fs::remove_file(&self.token_file));
         let mut issue = binaries.server();
         issue
@@ -166,23 +172,23 @@ impl User {
 }
 
 impl Institution {
-    /// Writes the CLI configuration `users/NAME.toml` of the initiator, each approver and the security
-    /// officer, for the server at this URL. Returns the absolute path of the initiator's.
-    pub fn write_cli_configs(&self, server: &str) -> PathBuf {
-        for user in self.approvers.iter().chain([&self.officer]) {
+    /// Writes the CLI configuration `users/NAME.toml` of each user with an API token, for the server
+    /// at this URL.
+    pub fn write_cli_configs(&self, server: &str) {
+        let others = [&self.initiator, &self.officer, &self.auditor, &self.administrator];
+        for user in self.approvers.iter().chain(others) {
             user.write_config(server, "toml");
         }
-        self.initiator.write_config(server, "toml")
     }
 
-    /// Creates the users, keys and API tokens, and writes the genesis entry. Its policy admits no
-    /// network outside `networks`.
+    /// Creates the users, keys and API tokens, and writes the genesis entry. `governance` renders
+    /// `governance.toml` for these users.
     pub(super) fn initialize(
         binaries: &Binaries,
         root: &Path,
-        signers: &[SignerProcess],
         log: Option<&str>,
-        networks: &[Network],
+        approvers: [&str; APPROVERS],
+        governance: impl FnOnce(&Self) -> String,
     ) -> Self {
         let users = root.join("users");
         let server = root.join("server");
@@ -195,29 +201,20 @@ impl Institution {
         let secret = read_secret(&passphrase).expect("a passphrase");
         DataDirectory::create(&data, &secret).expect("a data directory");
         let config = ServerProcess::write_minimal_config(&server, log);
-        let names = (1..=APPROVERS).map(|n| format!("approver-{n}")).chain(["officer".into()]);
+        let names = approvers.into_iter().chain(["officer"]);
         let mut approvers =
-            concurrently(names, |name| User::new(&users, &name).with_key(binaries, &users));
+            concurrently(names, |name| User::new(&users, name).with_key(binaries, &users));
         let officer = approvers.pop().expect("the officer");
         let initiator = User::new(&users, "initiator");
         let auditor = User::new(&users, "auditor");
         let administrator = User::new(&users, "administrator");
         let custodians = ["custodian-1", "custodian-2"].map(|name| User::new(&users, name));
-        let spec = server.join("governance.toml");
-        let others = [
-            (&initiator, "initiator"),
-            (&auditor, "auditor"),
-            (&officer, "officer"),
-            (&administrator, "administrator"),
-            (&custodians[0], "key_custodian"),
-            (&custodians[1], "key_custodian"),
-        ];
-        std::fs::write(&spec, specification(&others, &approvers, signers, networks))
-            .expect("a file");
-        let draft = users.join("draft.json");
-        let genesis = apply_genesis(binaries, &config, &draft, &approvers);
-        let institution =
+        let genesis = String::new();
+        let mut institution =
             Self { initiator, approvers, auditor, officer, administrator, custodians, genesis };
+        std::fs::write(server.join("governance.toml"), governance(&institution)).expect("a file");
+        let draft = users.join("draft.json");
+        institution.genesis = apply_genesis(binaries, &config, &draft, &institution.approvers);
         institution.issue_tokens(binaries, &config, &[]);
         institution
     }
@@ -259,21 +256,22 @@ fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[
     response["genesis"].as_str().expect("the genesis leaf").to_owned()
 }
 
-/// Litecoin withdrawals above this many base units are time-locked. The ordinary withdrawals of the
-/// tests and the quick start are smaller.
-pub const WAITS_ABOVE: u128 = 300_000_000;
-
-/// The length of the time lock, in seconds.
-pub const WAITS_S: u64 = 20;
-
-/// Renders `governance.toml`. The allowlist is empty: tests add destinations by quorum, as an
-/// institution would.
-fn specification(
-    others: &[(&User, &str)],
-    approvers: &[User],
+/// Renders the tests' `governance.toml`, whose policy admits no network outside `networks`. The
+/// allowlist is empty: tests add destinations by quorum, as an institution would.
+pub(super) fn test_governance(
+    institution: &Institution,
     signers: &[SignerProcess],
     networks: &[Network],
 ) -> String {
+    let Institution { approvers, custodians, .. } = institution;
+    let others = [
+        (&institution.initiator, "initiator"),
+        (&institution.auditor, "auditor"),
+        (&institution.officer, "officer"),
+        (&institution.administrator, "administrator"),
+        (&custodians[0], "key_custodian"),
+        (&custodians[1], "key_custodian"),
+    ];
     let enrollments: Vec<_> =
         signers.iter().map(|signer| format!("{:?}", signer.enrollment())).collect();
     let mut text = format!("name = \"quick-start\"\nsigners = [{}]\n", enrollments.join(", "));
@@ -335,8 +333,7 @@ fn rules(text: &mut String, networks: &[Network]) {
     };
     rule("what-we-pay", "permit = true");
     rule("known-places", "allowlist = { cooling_off = \"0s\" }");
-    let waits = format!("over = \"3 litecoin-regtest/ltc\"\ndelay = \"{WAITS_S}s\"");
-    rule("large-waits", &waits);
+    rule("large-waits", "over = \"3 litecoin-regtest/ltc\"\ndelay = \"20s\"");
     let others = [
         (Network::BITCOIN_REGTEST, "1", "0.001"),
         (Network::LITECOIN_REGTEST, "10", "0.01"),

@@ -1,4 +1,4 @@
-//! A complete Strongroom deployment of real processes, for tests and the quick start: a server,
+//! A complete Strongroom deployment of real processes, for tests and the [`demo`]: a server,
 //! four signers, an HSM and chain nodes. A [`Desk`] acts as the institution's users.
 //!
 //! As in [`crate::regtest`], functions block, and panic on any failure.
@@ -19,13 +19,13 @@ mod archive;
 mod binaries;
 mod client;
 mod compliance;
+pub mod demo;
 mod desk;
 mod fresh_host;
 mod gate;
 mod hsm;
 mod initialized;
 mod institution;
-mod integration;
 mod liar;
 mod mirror;
 mod monitoring;
@@ -36,13 +36,12 @@ mod prices;
 mod production;
 mod regulator;
 mod robbery;
-mod sample_data;
 mod server;
 mod signers;
 mod transfers;
 mod twins;
-mod warm_wallet;
 
+pub use crate::approving::OrderCallback;
 pub use airgap::AirGappedHost;
 pub use binaries::Binaries;
 pub(crate) use binaries::run;
@@ -52,8 +51,7 @@ pub use desk::Desk;
 pub use fresh_host::FreshHost;
 pub use gate::GateProcess;
 pub use hsm::Hsm;
-pub use institution::{APPROVERS, Institution, User, WAITS_ABOVE, WAITS_S};
-pub use integration::{Integration, OrderCallback};
+pub use institution::{APPROVERS, Institution, User};
 pub use liar::{Liar, LiarResponse, Lie, NodeLiar};
 pub use mirror::{Mirror, MirrorAccount, MirrorCredential, MirrorSetup};
 pub use monitoring::{Alertmanager, OtlpReceiver, Prometheus};
@@ -61,10 +59,9 @@ pub use networks::{BitcoinNode, Networks};
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::{Litewitness, OutsideWitness};
 pub use prices::TestPrices;
-pub use production::ProductionDeployment;
+pub use production::{ProductionDeployment, SampleToken};
 pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
-pub use sample_data::SampleToken;
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
 pub use transfers::fee_paid;
@@ -138,20 +135,6 @@ impl Deployment {
         let root = create_directory(root);
         let initialized = Initialized::anew(&Binaries::built(), &root, log, &networks.all());
         Self::start_initialized(root, initialized, networks, port, log, |_| ())
-    }
-
-    /// Like [`Self::initialize`], with Litecoin and Ethereum nodes that start concurrently.
-    /// `configure` can change the server's configuration before its first start.
-    pub fn initialize_with(root: &Path, configure: impl FnOnce(&ServerProcess)) -> Self {
-        let root = create_directory(root);
-        let binaries = Binaries::built();
-        let admitted = [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV];
-        let (networks, initialized) = std::thread::scope(|scope| {
-            let initializing = scope.spawn(|| Initialized::anew(&binaries, &root, None, &admitted));
-            (Networks::without_bitcoin(), initializing.join())
-        });
-        let initialized = initialized.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        Self::start_initialized(root, initialized, networks, None, None, configure)
     }
 
     fn start_initialized(

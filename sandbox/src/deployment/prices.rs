@@ -1,27 +1,33 @@
 //! Test prices. `strongroom price-feed` reads them from an HTTP source in this process, and signs
 //! them for the server.
 
+use std::path::{Path, PathBuf};
+
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::Deployment;
+use super::{Binaries, Deployment, ServerProcess};
 use crate::{
-    journey::TIMEOUT,
+    journey::{TIMEOUT, text},
     regtest::{process::Process, serve_json},
 };
 
 /// The process that signs the prices. It runs until this is dropped.
 pub struct TestPrices {
+    /// The public key of the prices, in hex.
+    pub(super) key: String,
+    /// The file with the signed prices.
+    signed: PathBuf,
+    count: usize,
     _process: Process,
 }
 
-impl Deployment {
-    /// Puts a price source into the policy, restarts the server with it, and waits until the log
-    /// has all prices. An asset can have a price before its network runs, or before the policy
+impl TestPrices {
+    /// Starts the feed. An asset can have a price before its network runs, or before the policy
     /// admits it.
-    pub fn follow_test_prices(&mut self) -> TestPrices {
-        let directory = self.root.join("prices");
-        let key = self.desk.binaries.create_key(&directory)["public_key"].take();
+    pub(super) fn start(binaries: &Binaries, root: &Path) -> Self {
+        let directory = root.join("prices");
+        let key = text(&binaries.create_key(&directory), "public_key");
         let prices = [
             (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
             (Network::ETHEREUM_DEV.native_asset(), "3000"),
@@ -37,20 +43,33 @@ impl Deployment {
         std::fs::write(directory.join("prices.toml"), config).expect("a file");
         let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
         std::fs::write(directory.join("user.toml"), user_config).expect("a file");
-        let mut follow = self.desk.binaries.cli();
+        let mut follow = binaries.cli();
         follow.args(["price-feed", "prices.toml", "--config", "user.toml"]);
         follow.current_dir(&directory);
         let signed = directory.join("signed.jsonl");
         let process = Process::start(follow, &directory, || signed.exists());
+        Self { key, signed, count: prices.len(), _process: process }
+    }
 
+    /// Makes the server submit these prices, from its next start on.
+    pub(super) fn feed(&self, server: &ServerProcess) {
+        server.add(&format!("\n[prices]\nfile = {:?}\n", self.signed));
+    }
+}
+
+impl Deployment {
+    /// Puts a price source into the policy, restarts the server with it, and waits until the log
+    /// has all prices.
+    pub fn follow_test_prices(&mut self) -> TestPrices {
+        let prices = TestPrices::start(&self.desk.binaries, &self.root);
         // The policy comes first, because the server doesn't resubmit a refused price.
         let mut policy = self.desk.policy();
-        policy["prices"] = json!({ "key": key, "currency": "usd", "max_age_s": 86_400 });
+        policy["prices"] = json!({ "key": prices.key, "currency": "usd", "max_age_s": 86_400 });
         self.desk.enact(policy);
-        self.server.add(&format!("\n[prices]\nfile = {signed:?}\n"));
+        prices.feed(&self.server);
         self.restart_server(|_| ());
-        let has_all = |page: &Value| page["data"].get(prices.len() - 1).is_some();
+        let has_all = |page: &Value| page["data"].get(prices.count - 1).is_some();
         self.desk.auditor().wait("/prices", TIMEOUT, has_all);
-        TestPrices { _process: process }
+        prices
     }
 }

@@ -9,11 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_store_testkit::postgres::Cluster;
 
-use super::{
-    ComplianceServer, Deployment, Desk, Mirror, Networks, OrderCallback,
-    integration::start_auto_approver,
-    sample_data::{SampleToken, admit_only, daily_limit, leave_to_auto_approvers},
-};
+use super::{ComplianceServer, Deployment, Desk, Mirror, Networks, OrderCallback};
 use crate::{
     journey::{Custody, unowned_address},
     regtest::{COIN, process::Process},
@@ -29,6 +25,15 @@ const HOUSE_WEI: u128 = 1_000_000_000_000_000_000_000;
 const HIGH_LIMIT: u128 = 1_000_000_000_000_000_000_000;
 /// How long a Bitcoin withdrawal waits for others to share its transaction, in milliseconds.
 const BATCH_MS: u64 = 1_000;
+
+/// The ERC-20 token of a [`ProductionDeployment`].
+#[derive(Clone, Debug)]
+pub struct SampleToken {
+    /// Its name in the policy.
+    pub asset: Asset,
+    /// The address of its contract, whose supply the node's first account holds.
+    pub contract: String,
+}
 
 /// A running production deployment. Dropping it kills all its processes.
 pub struct ProductionDeployment {
@@ -80,7 +85,9 @@ impl ProductionDeployment {
         // Only now, because a server refuses signed requests during its first ten seconds.
         deployment.observer().start();
         let desk = &deployment.desk;
-        let token = deployment.admit_sample_token(deployment.networks.ethereum.deploy(COIN));
+        let asset = "ethereum-dev/usdx".parse().expect("an asset");
+        let token = SampleToken { asset, contract: deployment.networks.ethereum.deploy(COIN) };
+        desk.admit(asset, &format!("erc20:{}", token.contract));
         for (house, amount) in [(&bitcoin, HOUSE_SATOSHIS), (&ethereum, HOUSE_WEI)] {
             deployment.deposit(house, amount);
             desk.keep_up(house);
@@ -90,8 +97,7 @@ impl ProductionDeployment {
         let listed = unowned_address(ETHEREUM);
         let mut compliance = ComplianceServer::start(&deployment, "529900T8BM49AURSDO55", &listed);
         compliance.restart_with(&format!("[[service]]\nname = \"kyt\"\nurl = {kyt_url:?}\n"));
-        let auto_approvers = ["auto-approver-1", "auto-approver-2"]
-            .map(|name| start_auto_approver(&deployment, name, orders));
+        let auto_approvers = [1, 2].map(|number| orders.start_auto_approver(&deployment, number).1);
         enact_policy(desk, token.asset);
         let mirror = deployment.start_mirror(|_| ());
         Self {
@@ -113,14 +119,26 @@ impl ProductionDeployment {
 /// Lets auto-approvers pay any address that passes screening, within velocity limits.
 fn enact_policy(desk: &Desk, token: Asset) {
     let mut policy = desk.policy();
-    admit_only(&mut policy, [BITCOIN, ETHEREUM]);
+    let any = |network| json!({ "network": network, "address": "any", "label": "clients" });
+    policy["destinations"] = json!([BITCOIN, ETHEREUM].map(any));
     let assets = [BITCOIN.native_asset(), ETHEREUM.native_asset(), token];
-    let mut rules = Vec::from(assets.map(|asset| daily_limit(asset, HIGH_LIMIT)));
+    let mut rules = Vec::from(assets.map(daily_limit));
     let kyt = json!({ "cleared": { "check": "service:kyt", "max_age_s": 86_400 } });
     rules.push(json!({ "id": "kyt", "effect": kyt }));
-    policy["rules"].as_array_mut().expect("a list").extend(rules);
+    let litecoin = Network::LITECOIN_REGTEST.name();
+    policy["confirmations"].as_object_mut().expect("an object").remove(litecoin);
+    let earlier = policy["rules"].as_array().expect("a list").iter().map(Value::to_string);
+    for rule in earlier.filter(|rule| !rule.contains(litecoin)) {
+        rules.push(rule.replace("\"approvers\"", "\"auto-approvers\"").parse().expect("JSON"));
+    }
+    policy["rules"] = json!(rules);
     policy["compliance"]["services"] = json!({ "kyt": { "low": "clear" } });
     policy["gas_station"][ETHEREUM.name()]["per_day"] = Value::from(HOUSE_WEI.to_string());
-    leave_to_auto_approvers(&mut policy);
     desk.enact(policy);
+}
+
+fn daily_limit(asset: Asset) -> Value {
+    let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
+    let max = json!({ "amount": { "asset": asset, "units": HIGH_LIMIT.to_string() } });
+    json!({ "id": id, "effect": { "velocity": { "window_s": 86_400, "per": "wallet", "max": max } } })
 }

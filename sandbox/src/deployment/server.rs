@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::patroni::wait_for;
+use crate::patience::wait_for;
 use crate::regtest::process::{Process, assert_free, free_port, request, responds};
 
 use super::{Binaries, Networks, SignerProcess, binaries::output};
@@ -297,10 +297,15 @@ impl ServerProcess {
         port.expect("a monitor address").trim_end_matches('"').parse().expect("a port")
     }
 
+    /// Returns the server's metrics, if it serves them. Requires [`Self::monitor`].
+    pub fn metrics(&self) -> Option<String> {
+        request(self.monitor_port(), "GET", "/metrics", "")
+    }
+
     /// Returns `strongroom_standby_entries_behind`, or `None` unless this is a standby that can read
     /// the log. Requires [`Self::monitor`].
     pub fn entries_behind(&self) -> Option<u64> {
-        let metrics = request(self.monitor_port(), "GET", "/metrics", "")?;
+        let metrics = self.metrics()?;
         let mut lines = metrics.lines();
         lines.find_map(|line| line.strip_prefix("strongroom_standby_entries_behind ")?.parse().ok())
     }

@@ -48,16 +48,20 @@ impl SignerProcess {
     }
 
     fn make(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
-        let directory = Self::directory(root, number);
+        Self::create(binaries, Self::directory(root, number)).with_hsm(has_hsm)
+    }
+
+    /// Creates a signer without an HSM, named after its new directory.
+    pub(super) fn create(binaries: &Binaries, directory: PathBuf) -> Self {
         std::fs::create_dir_all(&directory).expect("a directory");
         write_private(&directory.join("passphrase"), random_key());
-        // `configuration` replaces this file before the signer starts.
-        let text = "listen = '127.0.0.1:3010'\nhalt_listen = '127.0.0.1:3011'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
-        std::fs::write(directory.join("signer.toml"), text).expect("a file");
-        let mut setup = binaries.signer();
-        setup.args(["init", &format!("signer-{number}"), "--config", "signer.toml"]);
-        run(setup.current_dir(&directory));
-        Self::complete(binaries, root, number, has_hsm)
+        let signer = Self::at(binaries, directory);
+        let mut init = binaries.signer();
+        init.arg("init").arg(signer.directory.file_name().expect("a name"));
+        init.arg(format!("--address=127.0.0.1:{}", signer.port));
+        init.arg(format!("--halt-address=127.0.0.1:{}", signer.halt_port));
+        run(init.arg("--config").arg(signer.configuration()).current_dir(&signer.directory));
+        signer.identified()
     }
 
     /// Converts a signer that ran inside a test process into a separate process. Its files, which
@@ -69,7 +73,7 @@ impl SignerProcess {
         let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
         let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
         resealed.and_then(Reseal::finish).expect("files under the passphrase");
-        Self::complete(binaries, root, number, number > MPC_PARTICIPANTS)
+        Self::at(binaries, directory).identified().with_hsm(number > MPC_PARTICIPANTS)
     }
 
     /// Returns the directory with a signer's configuration and data.
@@ -77,27 +81,27 @@ impl SignerProcess {
         root.join(format!("signer-{number}"))
     }
 
-    /// Opens a directory with a passphrase and the signer's data, and adds an HSM if it should have
-    /// one.
-    fn complete(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
-        let signer = Self::open(binaries, root, number);
-        let hsm = has_hsm.then(|| Hsm::init(&signer.directory));
-        Self { hsm, ..signer }
+    fn with_hsm(self, has_hsm: bool) -> Self {
+        Self { hsm: has_hsm.then(|| Hsm::init(&self.directory)), ..self }
+    }
+
+    /// Reads the signer's ID from its data directory.
+    fn identified(self) -> Self {
+        Self { id: json_text(&self.enrollment(), "signer"), ..self }
     }
 
     /// Opens the signers whose directories are in `root`.
     pub(super) fn open_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
-        (1..=MPC_PARTICIPANTS + 1).map(|number| Self::open(binaries, root, number)).collect()
+        let open = |number| Self::at(binaries, Self::directory(root, number)).identified();
+        (1..=MPC_PARTICIPANTS + 1).map(open).collect()
     }
 
-    fn open(binaries: &Binaries, root: &Path, number: usize) -> Self {
-        let directory = Self::directory(root, number);
+    fn at(binaries: &Binaries, directory: PathBuf) -> Self {
         let data = directory.join("data");
-        let id = json_text(&data.join("enrollment.json"), "signer");
         let hsm = Hsm::open(&directory);
         let binaries = binaries.clone();
         Self {
-            id,
+            id: String::new(),
             directory,
             data,
             port: free_port(),
@@ -115,8 +119,8 @@ impl SignerProcess {
         self.data.join("enrollment.json")
     }
 
-    /// Returns the path of the enrollment file that `init` wrote. The address in it is a
-    /// placeholder.
+    /// Returns the path of the enrollment file that `init` wrote. In a copied institution, its
+    /// addresses are the original's.
     pub fn enrollment_file(&self) -> PathBuf {
         self.directory
             .join(self.directory.file_name().expect("a name"))

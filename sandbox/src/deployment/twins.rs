@@ -6,7 +6,11 @@ use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use super::{Hsm, SignerProcess};
+use serde_json::{Value, json};
+
+use super::{Desk, Hsm, SignerProcess};
+use crate::journey::{TIMEOUT, text};
+use crate::reasons::mentions;
 use crate::regtest::process::bound_to_us;
 
 /// Recursively copies a token's directory, with all its objects.
@@ -32,19 +36,29 @@ pub fn token(signer: &SignerProcess) -> PathBuf {
 
 /// Gives a signer a token with a copy of the original's objects, and restarts the signer with it.
 pub fn give_twin(original: &Hsm, to: &mut SignerProcess) {
-    let objects = to.directory.join("tokens");
-    let configuration = to.directory.join("softhsm2.conf");
-    replicate(&original.objects, &objects);
-    let text = format!(
-        "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
-        objects.display()
-    );
-    std::fs::write(&configuration, text).expect("a file");
-    let pin_file = to.directory.join("pin");
-    std::fs::copy(&original.pin_file, &pin_file).expect("a copy");
     to.stop();
-    to.hsm = Some(Hsm { configuration, pin_file, objects, ..original.clone() });
+    to.hsm = Some(original.copy_to(&to.directory));
     to.start();
+}
+
+impl Desk {
+    /// Creates a key in the first signer's HSM, copies it to the second's when that signer reports
+    /// it missing, and returns the active key.
+    pub fn pool_key(&self, protocol: &str, [creator, copy]: [&SignerProcess; 2]) -> Value {
+        let participants = [&creator.id, &copy.id];
+        let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
+        let path = format!("/keys/{}", text(&self.post_and_approve("/keys", &request), "key"));
+        let client = self.initiator();
+        client.wait(&path, TIMEOUT, |key| {
+            let waiting = &key["state_reason"];
+            mentions(waiting, "copy it from the HSM") && waiting["params"]["signer"] == *copy.id
+        });
+        replicate(&token(creator), &token(copy));
+        client.wait(&path, TIMEOUT, |key| {
+            assert!(key["state"] != "failed", "the ceremony failed: {key}");
+            key["state"] == "active" && key["proof"] != "awaited"
+        })
+    }
 }
 
 /// Locks the files of a SoftHSM token until it is dropped, so that every call that reads an object

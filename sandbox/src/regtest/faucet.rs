@@ -23,8 +23,8 @@ use super::bitcoin_regtest::{BitcoinRegtest, text};
 /// A coinbase can be spent in the 100th block after its own.
 pub(super) const MATURITY: u64 = 100;
 
-/// Far above each node's minimum, and far below the amounts that tests compare.
-const FEE: Amount = Amount::from_sat(20_000);
+/// About 5 sat/vB: above each node's minimum, but low, because btcd's fee estimates follow it.
+const FEE_PER_INPUT: Amount = Amount::from_sat(750);
 
 /// `SIGHASH_ALL | SIGHASH_FORKID`, as most wallets sign.
 pub const CASH_HASH_TYPE: u8 = 0x41;
@@ -114,7 +114,7 @@ impl Faucet {
         value: Amount,
     ) -> Option<Transaction> {
         let total = coins.iter().map(|(_, amount)| *amount).sum::<Amount>();
-        let change = total.checked_sub(value)?.checked_sub(FEE)?;
+        let change = total.checked_sub(value)?.checked_sub(FEE_PER_INPUT * coins.len() as u64)?;
         let mut transaction = Transaction {
             version: Version::TWO,
             lock_time: LockTime::ZERO,

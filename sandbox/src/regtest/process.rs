@@ -10,6 +10,7 @@ use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 pub(crate) use super::ports::free_port;
+use crate::patience::scaled;
 
 const READY_WITHIN: Duration = Duration::from_mins(1);
 const STOPPED_WITHIN: Duration = Duration::from_secs(30);
@@ -65,8 +66,8 @@ impl Process {
                 return process;
             }
             assert!(
-                started.elapsed() < READY_WITHIN,
-                "{} was not ready within {READY_WITHIN:?}:\n{}",
+                started.elapsed() < scaled(READY_WITHIN),
+                "{} did not become ready:\n{}",
                 process.name,
                 process.log_end()
             );
@@ -87,13 +88,13 @@ impl Process {
     /// Waits for the process to exit. Panics on timeout.
     pub(crate) fn await_end(mut self) {
         let started = Instant::now();
-        while started.elapsed() < STOPPED_WITHIN {
+        while started.elapsed() < scaled(STOPPED_WITHIN) {
             if self.child.try_wait().expect("a child can be waited for").is_some() {
                 return;
             }
             std::thread::sleep(POLL);
         }
-        panic!("{} did not stop within {STOPPED_WITHIN:?}:\n{}", self.name, self.log_end());
+        panic!("{} did not stop:\n{}", self.name, self.log_end());
     }
 
     /// Sends a signal by name. `STOP` makes a process hang until `CONT`. Returns from `STOP` when

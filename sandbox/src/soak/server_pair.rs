@@ -11,7 +11,7 @@ use super::transfer_events::TransferEvents;
 use super::{Traffic, writers};
 use crate::deployment::{Deployment, Networks, ServerProcess, SignerProcess};
 use crate::logged;
-use crate::patroni::wait_for;
+use crate::patience::wait_for;
 
 /// Two servers that share a log on PostgreSQL, and clients that keep withdrawing through both.
 pub struct ServerPair {

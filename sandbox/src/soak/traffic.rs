@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use super::payer::{Acknowledgment, Payer, SoakWithdrawal, now};
 use super::setup::{SoakWallet, two_wallets};
 use crate::deployment::Deployment;
-use crate::patroni::wait_for;
+use crate::patience::wait_for;
 
 const CLIENTS: usize = 3;
 /// A client's pause after each withdrawal, which lets the signers keep up on a busy host.

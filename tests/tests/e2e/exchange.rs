@@ -7,7 +7,8 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use strongroom_domain::{Date, Network};
 use strongroom_sandbox::approving::{Orders, serve_orders};
-use strongroom_sandbox::deployment::{Deployment, Integration, Networks, OrderCallback};
+use strongroom_sandbox::deployment::demo::{Demo, DemoOptions};
+use strongroom_sandbox::deployment::{Deployment, OrderCallback};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
 use strongroom_sandbox::regtest::ports::free_port;
 
@@ -21,17 +22,19 @@ const SMALL: u128 = MAX_ETHER_A_DAY / 100;
 
 #[test]
 fn an_exchange_pays_only_its_own_orders() {
-    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let port = free_port();
     let orders = serve_orders(port);
     let callback = OrderCallback { url: format!("http://127.0.0.1:{port}/orders"), token: None };
-    let integration = Integration::start(&strongroom, Some(&callback), |_| ());
+    let root = tempfile::tempdir().unwrap();
+    let demo =
+        Demo::start(root.path(), &DemoOptions { orders: Some(callback), ..DemoOptions::default() });
+    let strongroom = &demo.deployment;
     let units = MAX_ETHER_A_DAY.to_string();
     let max = json!({ "amount": { "asset": NETWORK.native_asset(), "units": units } });
     let limit = json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": max } });
     strongroom.desk.add_rule("hot-wallet-a-day", &limit);
 
-    let attacker = Attacker::new(&strongroom, orders);
+    let attacker = Attacker::new(&demo, orders);
     let unordered = attacker.request(&attacker.withdrawal("never-ordered", SMALL));
     attacker.changed_withdrawals_are_rejected();
     attacker.a_changed_book_transfer_is_rejected();
@@ -42,10 +45,9 @@ fn an_exchange_pays_only_its_own_orders() {
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
-    each_line_of_a_statement_has_a_receipt(&strongroom, &attacker.victim);
+    each_line_of_a_statement_has_a_receipt(strongroom, &attacker.victim);
 
-    drop(integration);
-    strongroom.audit_and_stop();
+    demo.into_deployment().audit_and_stop();
 }
 
 fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, account: &str) {
@@ -79,18 +81,17 @@ struct Attacker<'a> {
 }
 
 impl<'a> Attacker<'a> {
-    fn new(strongroom: &'a Deployment, orders: Orders) -> Self {
-        // The sample data has two deposits of ether, and the house account's is larger.
-        let path = format!("/deposits?asset={}&state=credited", NETWORK.native_asset());
-        let has_both = |page: &Value| page["data"][1].is_object();
-        let deposits = strongroom.desk.initiator().wait(&path, TIMEOUT, has_both)["data"].take();
-        let mut deposits = deposits.as_array().unwrap().clone();
-        deposits.sort_by_key(|deposit| text(deposit, "amount").parse::<u128>().unwrap());
+    fn new(demo: &'a Demo, orders: Orders) -> Self {
+        let account = |client: &str| {
+            let (asset, client) = (NETWORK.native_asset(), demo.desk.client(client));
+            let path = format!("/accounts?asset={asset}&client_id={client}");
+            text(&demo.deployment.desk.initiator().list(&path)[0], "id")
+        };
         Self {
-            strongroom,
-            wallet: text(&deposits[1], "wallet_id"),
-            victim: text(&deposits[1], "account_id"),
-            accomplice: text(&deposits[0], "account_id"),
+            strongroom: &demo.deployment,
+            wallet: text(&demo.desk.wallet("Hot ETH"), "id"),
+            victim: account("Halden Treasury"),
+            accomplice: account("Harbor Trading"),
             orders,
             address: unowned_address(NETWORK),
             today: Date::from_timestamp(SystemTime::now().into()),

@@ -13,7 +13,7 @@ use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Client, Deployment, Desk, Networks};
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::{Payment, TIMEOUT, fresh_key, text, unowned_address};
-use strongroom_sandbox::patroni::wait_for;
+use strongroom_sandbox::patience::wait_for;
 use strongroom_secrets::read_secret;
 use strongroom_store::Password;
 use strongroom_store_testkit::postgres::Cluster;

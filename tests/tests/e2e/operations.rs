@@ -7,7 +7,7 @@ use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
-use strongroom_sandbox::patroni::wait_for;
+use strongroom_sandbox::patience::wait_for;
 use strongroom_sandbox::reasons::has_code;
 use strongroom_store_testkit::postgres::Cluster;
 

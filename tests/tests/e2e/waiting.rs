@@ -1,36 +1,12 @@
-//! Withdrawals with a time lock, stopped and frozen withdrawals, and surpluses that
-//! reconciliation finds. Uses real processes and nodes.
+//! Frozen and unreleased withdrawals, and surpluses that reconciliation finds.
+//! Uses real processes and nodes.
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, WAITS_ABOVE};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-
-#[test]
-fn a_large_withdrawal_can_be_stopped_during_its_time_lock() {
-    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
-    let officer = strongroom.desk.security_officer();
-    let stopped = strongroom.desk.start_withdrawal(&payment.with_amount(WAITS_ABOVE + 1));
-    let paid = strongroom.desk.start_withdrawal(&payment.with_amount(WAITS_ABOVE + 2));
-    // The transfer reports when its time lock ends, and has no transaction.
-    strongroom.desk.waits_for(&stopped, "awaiting_time_lock");
-    let story = officer.get(&format!("/transactions/{stopped}/details")).ok();
-    assert_eq!(story["transaction"]["state"], "approved", "{story}");
-    assert_eq!(story["attempts"], json!([]), "{story}");
-    let reason = json!({ "reason": "the payee called: it was not them" });
-    officer.post(&format!("/transactions/{stopped}/stop"), &reason).ok();
-    strongroom.desk.wait_for(&stopped, &["stopped"]);
-    // Small withdrawals don't wait, and the large one is paid after its time lock.
-    let small = strongroom.desk.start_withdrawal(&payment);
-    strongroom.settle(NETWORK, &small);
-    strongroom.settle(NETWORK, &paid);
-    let late = officer.post(&format!("/transactions/{paid}/stop"), &reason);
-    assert_eq!(late.refused(), "transfer_state");
-    strongroom.audit_and_stop();
-}
 
 #[test]
 fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {

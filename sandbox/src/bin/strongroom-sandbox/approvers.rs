@@ -1,5 +1,5 @@
-//! The sandbox's three approvers, of whom two must approve. They sign real votes with their own
-//! keys.
+//! The sandbox's three approvers, of whom two must approve: two bots, and Alice, who is the visitor.
+//! They sign real votes with their own keys.
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -9,12 +9,15 @@ use strongroom_sandbox::journey::text;
 use crate::problem::{Fields, Problem};
 
 /// The names by which callers choose a key. Only Alice never votes automatically.
-const NAMES: [&str; 3] = ["alice", "bob", "carol"];
-const BOB: usize = 1;
-const CAROL: usize = 2;
+const NAMES: [&str; 3] = ["bot-1", "bot-2", "alice"];
+const BOT_1: usize = 0;
+const BOT_2: usize = 1;
 
-/// The kinds of approval requests that change governance. They wait for the caller's votes.
-const GOVERNANCE: [&str; 3] = ["policy_change", "users", "signers"];
+/// A withdrawal whose external ID starts with this waits for the visitor's vote.
+pub(crate) const MANUAL_PREFIX: &str = "manual-";
+
+/// The kinds of approval requests in which bots only second the visitor's decision.
+const REVIEWS: [&str; 2] = ["screening", "hold_deposit"];
 
 /// A signed vote, and the API token with which to submit it.
 pub(crate) struct Ballot {
@@ -59,7 +62,7 @@ impl Approver {
     }
 }
 
-/// Alice, Bob and Carol.
+/// The approvers, in the order of [`NAMES`].
 pub(crate) struct Approvers(Vec<Approver>);
 
 impl Approvers {
@@ -71,13 +74,13 @@ impl Approvers {
 
     /// Casts the automatic votes on all pending approval requests.
     pub(crate) fn vote_on_all(&self) {
-        let page = self.0[CAROL].client.get("/approvals?state=pending&limit=500").ok();
+        let page = self.0[BOT_1].client.get("/approvals?state=pending&limit=500").ok();
         for row in page["data"].as_array().expect("a list") {
             self.vote_automatically(row);
         }
     }
 
-    /// Signs a caller's vote. With `is_automatic`, Carol's vote on a withdrawal is cast first if it
+    /// Signs a caller's vote. With `is_automatic`, the first bot's vote on a withdrawal is cast first if it
     /// is still missing, so that the caller's completes the quorum.
     pub(crate) fn sign_for_caller(
         &self,
@@ -91,8 +94,9 @@ impl Approvers {
             return Err(Problem::invalid("vote", "must be approve or reject"));
         }
         let name = fields.text("key", "alice")?;
-        let unknown =
-            || Problem::invalid("key", "must be alice, bob or carol, unless you send `signature`");
+        let unknown = || {
+            Problem::invalid("key", "must be alice, bot-1 or bot-2, unless you send `signature`")
+        };
         let index = NAMES.iter().position(|known| *known == name).ok_or_else(unknown)?;
         let approver = &self.0[index];
         let shown = approver.client.get(&format!("/approvals/{proposal}"));
@@ -103,8 +107,8 @@ impl Approvers {
             return Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail));
         }
         let row = &shown.body;
-        if is_automatic && index != CAROL && row["kind"] == "transfer" {
-            self.0[CAROL].vote_once(row, "approve");
+        if is_automatic && index != BOT_1 && row["kind"] == "transfer" {
+            self.0[BOT_1].vote_once(row, "approve");
         }
         let body = approver.sign(proposal, vote).ok_or_else(|| {
             let detail = "voting on this request has closed. The sandbox approves requests \
@@ -115,27 +119,27 @@ impl Approvers {
     }
 
     fn vote_automatically(&self, row: &Value) {
-        let is_governance = GOVERNANCE.iter().any(|kind| row["kind"] == *kind);
-        // A console user's new passkey is approved, because they couldn't vote otherwise.
-        let is_new_key = row["subject"]["users"]["add_key"].is_object();
-        if row["state"] != "pending" || (is_governance && !is_new_key) {
+        let has_started = votes(row).next().is_some();
+        if !has_started && REVIEWS.iter().any(|kind| row["kind"] == *kind) {
             return;
         }
-        // One rejection leaves a quorum possible, so Bob follows it.
+        // One rejection leaves a quorum possible, so the bots follow it.
         let is_opposed = votes(row).any(|cast| cast["vote"] == "reject");
         let vote = if is_opposed { "reject" } else { "approve" };
-        self.0[CAROL].vote_once(row, vote);
+        self.0[BOT_1].vote_once(row, vote);
         if is_opposed || !self.waits_for_caller(row) {
-            self.0[BOB].vote_once(row, vote);
+            self.0[BOT_2].vote_once(row, vote);
         }
     }
 
-    /// Returns whether the request is for a withdrawal with `auto_sign: false`.
+    /// Returns whether the request is for a withdrawal with [`MANUAL_PREFIX`] or `auto_sign: false`.
     fn waits_for_caller(&self, row: &Value) -> bool {
         let transfer = row["transaction_id"].as_str().filter(|_| row["kind"] == "transfer");
         transfer.is_some_and(|transfer| {
-            let transaction = self.0[CAROL].client.get(&format!("/transactions/{transfer}")).ok();
+            let transaction = self.0[BOT_1].client.get(&format!("/transactions/{transfer}")).ok();
+            let external_id = transaction["external_id"].as_str();
             transaction["auto_sign"] == false
+                || external_id.is_some_and(|id| id.starts_with(MANUAL_PREFIX))
         })
     }
 }

@@ -6,107 +6,90 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use strongroom_chains::parse_address;
 use strongroom_domain::{Amount, Asset, MAX_DEPOSIT, Network, Rounding};
-use strongroom_sandbox::deployment::{Client, Deployment, Integration, Lie, NodeLiar};
+use strongroom_sandbox::deployment::demo::{
+    BITCOIN, Demo, ETHEREUM, FEE_CACHE_MS, LITECOIN, NETWORKS, SANCTIONED_ACCOUNT, TOKEN,
+};
+use strongroom_sandbox::deployment::{Client, Deployment, Lie};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
+use strongroom_sandbox::patience::scaled;
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
+use strongroom_store_testkit::postgres::Cluster;
 
 use crate::approvers::{Approvers, Ballot};
-use crate::problem::{Fields, NETWORKS, Problem, require_local};
+use crate::problem::{Fields, Problem, require_local};
 
-const LITECOIN: Network = Network::LITECOIN_REGTEST;
+const TOKEN_DECIMALS: u8 = 6;
 const GWEI: u128 = 1_000_000_000;
 const MAX_BLOCKS: u32 = 200;
 /// litecoind returns the transactions of at most this many disconnected blocks to its mempool.
 const MAX_REORG_DEPTH: u32 = 10;
-/// How long the sandbox's server caches a fee estimate, in milliseconds.
-pub(crate) const FEE_CACHE_MS: u64 = 200;
 /// How long a route waits until the server reflects its change.
-const PATIENCE: Duration = Duration::from_mins(1);
-
-/// Fetches a path from the server's `monitor` address.
-pub(crate) type Monitor = Box<dyn Fn(&str) -> Option<String>>;
+const PATIENCE: Duration = Duration::from_secs(50);
 
 /// The handler of a route under `/sandbox`, which gets the request's body.
 pub(crate) type Control = fn(&mut Sandbox, &[u8]) -> Result<Value, Problem>;
 
 /// The routes under `/sandbox`, by name.
-pub(crate) const CONTROLS: [(&str, Control); 6] = [
+pub(crate) const CONTROLS: [(&str, Control); 7] = [
     ("fund", Sandbox::fund),
     ("mine", Sandbox::mine),
     ("reorg", Sandbox::reorg),
     ("fees", Sandbox::fees),
     ("settings", Sandbox::settings),
     ("invite", Sandbox::invite),
+    ("regulator", Sandbox::regulator),
 ];
 
 /// A deployment with sample data. One thread owns it, so no block is mined while a route waits for
 /// the server.
 pub(crate) struct Sandbox {
-    integration: Integration,
-    deployment: Deployment,
-    /// The proxy's URL.
-    url: String,
-    monitor: Monitor,
-    nodes: NodeLiar,
+    pub(crate) demo: Demo,
     /// Reads from the custody server, because a lie can stop the mirror.
     client: Client,
     mirror_client: Client,
     approvers: Approvers,
     /// Each network's height after the sample data. A reorg below it would remove the token's
     /// contract.
-    first_heights: [(Network, u64); 2],
+    first_heights: [(Network, u64); 3],
     /// The base fee during a spike on Ethereum, in gwei. Empty blocks would lower it otherwise.
     base_fee: Option<u32>,
     auto_mine: bool,
     auto_approve: bool,
     lie: Lie,
-    /// The txids of the payments that the server took for deposits. The observer never attests them.
-    invented_payments: Vec<String>,
+    /// The txids of the deposits that stay pending: the invented and the sanctioned ones.
+    held_payments: Vec<String>,
+    /// The regulator's PostgreSQL, once it was requested.
+    regulator: Option<Cluster>,
 }
 
 impl Sandbox {
-    /// Takes over a deployment that has its sample data.
-    pub(crate) fn new(
-        deployment: Deployment,
-        integration: Integration,
-        url: String,
-        monitor: Monitor,
-        nodes: NodeLiar,
-    ) -> Self {
+    pub(crate) fn new(demo: Demo) -> Self {
+        let deployment = &demo.deployment;
         Self {
-            mirror_client: integration.mirror.client(),
+            mirror_client: demo.mirror.client(),
             client: deployment.desk.initiator(),
             approvers: Approvers::new(&deployment.desk),
-            first_heights: NETWORKS.map(|network| (network, node_height(&deployment, network))),
-            integration,
-            deployment,
-            url,
-            monitor,
-            nodes,
+            first_heights: NETWORKS.map(|network| (network, node_height(deployment, network))),
+            demo,
             base_fee: None,
             auto_mine: true,
             auto_approve: true,
             lie: Lie::None,
-            invented_payments: Vec::new(),
+            held_payments: Vec::new(),
+            regulator: None,
         }
-    }
-
-    /// Stops all services and nodes.
-    pub(crate) fn stop(mut self) {
-        drop(self.integration);
-        self.deployment.stop();
     }
 
     /// Casts the automatic votes, and mines a block on each network that has a transaction or
     /// deposit awaiting confirmation.
     pub(crate) fn attend(&self) {
         if self.auto_mine {
-            let mut waiting = self.rows("/transactions?state=broadcast");
-            waiting.extend(self.rows("/deposits?state=confirming"));
+            let mut waiting = self.client.list("/transactions?state=broadcast");
+            waiting.extend(self.client.list("/deposits?state=confirming"));
             for network in NETWORKS {
                 if waiting.iter().any(|row| is_on(row, network)) {
                     // The server believes a failure only after 100 blocks.
-                    let is_hurried = self.lie == Lie::Confirmation && network != LITECOIN;
+                    let is_hurried = self.lie == Lie::Confirmation && network == ETHEREUM;
                     self.mine_blocks(network, if is_hurried { 10 } else { 1 });
                 }
             }
@@ -153,32 +136,32 @@ impl Sandbox {
         let is_halted = || self.mirror_client.get("/mirror").ok()["state"] == "halted";
         if lie != self.lie {
             self.lie = Lie::None;
-            let height = node_height(&self.deployment, LITECOIN);
-            self.nodes.tell(Lie::None);
-            let invalidated = height - node_height(&self.deployment, LITECOIN);
+            let height = node_height(&self.demo.deployment, LITECOIN);
+            self.demo.nodes.tell(Lie::None);
+            let invalidated = height - node_height(&self.demo.deployment, LITECOIN);
             if invalidated > 0 {
                 let blocks = u32::try_from(invalidated).expect("few blocks") + CONFIRMED_DEPTH;
                 self.mine_blocks(LITECOIN, blocks);
                 self.await_scan(LITECOIN)?;
             }
-            self.integration.mirror.liar().tell(Lie::None);
+            self.demo.mirror.liar().tell(Lie::None);
             if is_halted() {
-                self.integration.mirror.resume();
+                self.demo.mirror.resume();
             }
             self.await_mirror()?;
             self.lie = lie;
-            self.nodes.tell(lie);
-            self.integration.mirror.liar().tell(lie);
+            self.demo.nodes.tell(lie);
+            self.demo.mirror.liar().tell(lie);
         }
         wait_until("the halted mirror", || lie != Lie::Fork || is_halted())
     }
 
     fn fund(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let known = ["asset", "address", "amount", "amount_decimal", "confirmations"];
+        let known = ["asset", "address", "amount", "amount_decimal", "confirmations", "sanctioned"];
         let fields = Fields::parse(body, &known)?;
-        let asset = self.asset(&fields)?;
+        let asset = Self::asset(&fields)?;
         let network = asset.network();
-        let units = self.amount(&fields, asset)?;
+        let units = Self::amount(&fields, asset)?;
         let confirmations =
             fields.integer("confirmations", 1..=MAX_BLOCKS, Some(CONFIRMED_DEPTH))?;
         let fix = format!(
@@ -186,36 +169,51 @@ impl Sandbox {
         );
         let address = parse_address(network, fields.text("address", "rltc1p…")?).ok();
         let address = (address.map(|address| address.to_string()))
-            .filter(|address| !self.rows(&format!("/addresses?address={address}")).is_empty())
+            .filter(|address| {
+                !self.client.list(&format!("/addresses?address={address}")).is_empty()
+            })
             .ok_or_else(|| Problem::invalid("address", &fix))?;
 
-        let is_invented = self.lie == Lie::Deposit;
+        let is_sanctioned = fields.flag("sanctioned", false)?;
+        if is_sanctioned && asset != ETHEREUM.native_asset() {
+            return Err(Problem::invalid("sanctioned", "needs the asset ethereum-dev/eth"));
+        }
+        let is_invented = self.lie == Lie::Deposit && network != BITCOIN;
         let attacker =
-            is_invented.then(|| self.nodes.disguise(&self.deployment, network, &address));
+            is_invented.then(|| self.demo.nodes.disguise(&self.demo.deployment, network, &address));
         let payee = attacker.as_ref().unwrap_or(&address);
-        let nodes = &self.deployment.networks;
-        let txid = if network == LITECOIN {
-            nodes.litecoin.fund(payee, units.try_into().expect("a limited amount"))
+        let nodes = &self.demo.deployment.networks;
+        let txid = if network != ETHEREUM {
+            nodes.utxo(network).fund(payee, units.try_into().expect("a limited amount"))
         } else if asset.is_native() {
-            nodes.ethereum.fund(payee, units)
+            nodes.ethereum.transfer(
+                if is_sanctioned { SANCTIONED_ACCOUNT } else { 0 },
+                payee,
+                units,
+            )
         } else {
-            nodes.ethereum.pay_token(&self.integration.token.contract, payee, units)
+            nodes.ethereum.pay_token(&self.demo.token_contract, payee, units)
         };
         let hash = txid.trim_start_matches("0x");
-        if is_invented {
-            self.invented_payments.push(hash.to_owned());
+        let is_held = is_invented || is_sanctioned;
+        if is_held {
+            self.held_payments.push(hash.to_owned());
         }
         self.mine_blocks(network, confirmations);
         self.await_scan(network)?;
         let find = || {
-            let deposits = self.rows(&format!("/deposits?address={address}"));
+            let deposits = self.client.list(&format!("/deposits?address={address}"));
             deposits.into_iter().find(|row| text(row, "locator").contains(hash))
         };
-        let last_state = if is_invented { "pending_screening" } else { "credited" };
+        let last_state = if is_held { "pending_screening" } else { "credited" };
         let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] == last_state;
         wait_until("the deposit", || find().is_some_and(is_final))?;
         let row = find().expect("the deposit");
-        Ok(json!({ "txid": txid, "deposit_id": row["id"], "state": row["state"] }))
+        let mut response = json!({ "txid": txid, "deposit_id": row["id"], "state": row["state"] });
+        if is_sanctioned {
+            response["sanctioned_address"] = json!(nodes.ethereum.account(SANCTIONED_ACCOUNT));
+        }
+        Ok(response)
     }
 
     fn mine(&mut self, body: &[u8]) -> Result<Value, Problem> {
@@ -227,16 +225,16 @@ impl Sandbox {
 
     fn reorg(&mut self, body: &[u8]) -> Result<Value, Problem> {
         let fields = Fields::parse(body, &["network", "depth"])?;
-        let network = fields.network()?;
+        let network = except_bitcoin(fields.network()?)?;
         let depth = fields.integer("depth", 1..=MAX_REORG_DEPTH, None)?;
-        let tip = node_height(&self.deployment, network);
+        let tip = node_height(&self.demo.deployment, network);
         let first = self.first_heights.iter().find(|(other, _)| *other == network);
         let mined = tip.saturating_sub(first.expect("a local network").1);
         if u64::from(depth) > mined {
             let fix = format!("exceeds the {mined} blocks since the start: mine more first");
             return Err(Problem::invalid("depth", &fix));
         }
-        let nodes = &self.deployment.networks;
+        let nodes = &self.demo.deployment.networks;
         if network == LITECOIN {
             nodes.litecoin.take_back(depth);
             nodes.litecoin.mine_empty(depth + 1);
@@ -253,20 +251,20 @@ impl Sandbox {
         };
         wait_until("the reorg", || {
             let paths = ["/deposits?state=confirming", "/deposits?state=credited"];
-            !paths.into_iter().any(|path| self.rows(path).iter().any(is_stale))
+            !paths.into_iter().any(|path| self.client.list(path).iter().any(is_stale))
         })?;
         Ok(json!({ "network": network, "height": height }))
     }
 
     fn fees(&mut self, body: &[u8]) -> Result<Value, Problem> {
         let fields = Fields::parse(body, &["network", "fee_rate"])?;
-        let network = fields.network()?;
+        let network = except_bitcoin(fields.network()?)?;
         let fee_rate = fields.integer("fee_rate", 1..=1_000, None)?;
         if network == LITECOIN {
             // A regtest node has no fee estimates, so the server follows its minimum relay fee. The
             // empty block shows when the server has reconnected.
-            self.deployment.networks.litecoin.set_min_relay_fee(fee_rate);
-            self.deployment.networks.litecoin.mine_empty(1);
+            self.demo.deployment.networks.litecoin.set_min_relay_fee(fee_rate);
+            self.demo.deployment.networks.litecoin.mine_empty(1);
             self.await_scan(network)?;
         } else {
             self.base_fee = (fee_rate > 1).then_some(fee_rate);
@@ -288,17 +286,25 @@ impl Sandbox {
 
     fn invite(&mut self, body: &[u8]) -> Result<Value, Problem> {
         Fields::parse(body, &[])?;
-        let desk = &self.deployment.desk;
-        let secret = desk.invite(&desk.institution.approvers[0].id);
-        Ok(json!({ "url": format!("{}/enroll#{secret}", self.url) }))
+        let desk = &self.demo.deployment.desk;
+        let secrets = desk.invite_everywhere(&desk.institution.approvers[2].id);
+        Ok(json!({
+            "url": format!("{}/enroll#{}", self.demo.desk.origin, secrets.custody),
+            "compliance_url": format!("{}/enroll#{}", self.demo.desk.compliance_origin, secrets.compliance),
+        }))
     }
 
-    fn asset(&self, fields: &Fields) -> Result<Asset, Problem> {
-        let fix = "must be litecoin-regtest/ltc, ethereum-dev/eth or ethereum-dev/usdx";
+    fn regulator(&mut self, body: &[u8]) -> Result<Value, Problem> {
+        Fields::parse(body, &[])?;
+        Ok(json!({ "database": self.regulator.get_or_insert_with(Cluster::start).database() }))
+    }
+
+    fn asset(fields: &Fields) -> Result<Asset, Problem> {
+        let fix = "must be bitcoin-regtest/btc, litecoin-regtest/ltc, ethereum-dev/eth or ethereum-dev/usdx";
         let asset = fields.text("asset", "litecoin-regtest/ltc")?.parse::<Asset>().ok();
         let asset = asset.ok_or_else(|| Problem::invalid("asset", fix))?;
         let native = require_local(asset.network(), "asset")?.native_asset();
-        if asset == native || asset == self.integration.token.asset {
+        if asset == native || asset.to_string() == TOKEN {
             Ok(asset)
         } else {
             Err(Problem::invalid("asset", fix))
@@ -307,11 +313,11 @@ impl Sandbox {
 
     /// Returns `amount` or `amount_decimal` in base units. The limit keeps the faucet from running
     /// dry.
-    fn amount(&self, fields: &Fields, asset: Asset) -> Result<u128, Problem> {
+    fn amount(fields: &Fields, asset: Asset) -> Result<u128, Problem> {
         let (decimals, max) = if asset.is_native() {
             (asset.network().decimals(), 100_u128)
         } else {
-            (self.integration.token.decimals, 1_000_000)
+            (TOKEN_DECIMALS, 1_000_000)
         };
         let (field, amount) = if fields.has("amount") {
             if fields.has("amount_decimal") {
@@ -332,21 +338,25 @@ impl Sandbox {
     }
 
     fn mine_blocks(&self, network: Network, blocks: u32) {
-        self.deployment.networks.mine(network, blocks);
-        if let Some(gwei) = self.base_fee.filter(|_| network != LITECOIN) {
+        self.demo.deployment.networks.mine(network, blocks);
+        if let Some(gwei) = self.base_fee.filter(|_| network == ETHEREUM) {
             self.set_base_fee(gwei);
         }
     }
 
     fn set_base_fee(&self, gwei: u32) {
         let wei = format!("{:#x}", u128::from(gwei) * GWEI);
-        self.deployment.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([wei]));
+        self.demo
+            .deployment
+            .networks
+            .ethereum
+            .must("anvil_setNextBlockBaseFeePerGas", json!([wei]));
     }
 
     /// Waits until the server has scanned the node's last block, and has credited the deposits that
     /// it confirms. Returns the block's height.
     fn await_scan(&self, network: Network) -> Result<u64, Problem> {
-        let height = node_height(&self.deployment, network);
+        let height = node_height(&self.demo.deployment, network);
         let expected = [
             format!("\nstrongroom_chain_height{{network=\"{network}\"}} {height}\n"),
             format!("\nstrongroom_scan_blocks_behind{{network=\"{network}\"}} 0\n"),
@@ -358,32 +368,24 @@ impl Sandbox {
         let stays_pending = |row: &Value| {
             text(row, "amount").parse().is_ok_and(|units: u128| units > MAX_DEPOSIT.units())
                 || self
-                    .invented_payments
+                    .held_payments
                     .iter()
                     .any(|hash| text(row, "locator").contains(hash.as_str()))
         };
         wait_until("the last block", || {
-            let metrics = (self.monitor)("/metrics").unwrap_or_default();
+            let metrics = self.demo.deployment.server.metrics().unwrap_or_default();
             expected.iter().all(|line| metrics.contains(line.as_str()))
-                && !self.rows("/deposits?state=confirming").iter().any(is_due)
-                && self.rows("/deposits?state=pending_screening").iter().all(stays_pending)
+                && !self.client.list("/deposits?state=confirming").iter().any(is_due)
+                && self.client.list("/deposits?state=pending_screening").iter().all(stays_pending)
         })?;
         Ok(height)
     }
+}
 
-    /// Returns all rows of a list. `path` must have a query.
-    fn rows(&self, path: &str) -> Vec<Value> {
-        let mut rows = Vec::new();
-        let mut cursor = String::new();
-        loop {
-            let mut page = self.client.get(&format!("{path}&limit=500{cursor}")).ok();
-            rows.append(page["data"].as_array_mut().expect("a list"));
-            if page["has_more"] != true {
-                return rows;
-            }
-            cursor = format!("&cursor={}", text(&page, "next_cursor"));
-        }
-    }
+/// btcd can neither mine a block without its mempool's transactions, nor restart with them.
+fn except_bitcoin(network: Network) -> Result<Network, Problem> {
+    let fix = "can't be bitcoin-regtest for this route: use litecoin-regtest or ethereum-dev";
+    (network != BITCOIN).then_some(network).ok_or_else(|| Problem::invalid("network", fix))
 }
 
 fn is_on(row: &Value, network: Network) -> bool {
@@ -391,8 +393,8 @@ fn is_on(row: &Value, network: Network) -> bool {
 }
 
 fn node_height(deployment: &Deployment, network: Network) -> u64 {
-    if network == LITECOIN {
-        return deployment.networks.litecoin.height();
+    if network != ETHEREUM {
+        return deployment.networks.utxo(network).height();
     }
     let number = deployment.networks.ethereum.must("eth_blockNumber", json!([]));
     let digits = number.as_str().expect("a quantity").trim_start_matches("0x");
@@ -402,9 +404,9 @@ fn node_height(deployment: &Deployment, network: Network) -> u64 {
 fn wait_until(what: &str, is_done: impl Fn() -> bool) -> Result<(), Problem> {
     let started = Instant::now();
     while !is_done() {
-        if started.elapsed() > PATIENCE {
+        if started.elapsed() > scaled(PATIENCE) {
             let detail = format!(
-                "the request took effect, but the server doesn't show {what} after a minute: see `GET /api/v1/alerts`"
+                "the request took effect, but the server doesn't show {what} yet: see `GET /api/v1/alerts`"
             );
             return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "server_behind", detail));
         }

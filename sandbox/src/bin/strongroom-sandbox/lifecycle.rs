@@ -1,6 +1,6 @@
-//! Starts the sandbox or the quick start in its directory, optionally in the background, and stops
-//! it.
+//! Starts the sandbox in its directory, optionally in the background, and stops it.
 
+use std::any::Any;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::panic::{self, AssertUnwindSafe};
@@ -9,23 +9,26 @@ use std::process::{Command, Stdio, exit};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
-use strongroom_sandbox::regtest::ports;
+use strongroom_sandbox::{deployment::demo::DemoDesk, regtest::ports};
 
-use crate::give_up;
+use crate::{give_up, shell_word, stage::Stage};
 
-/// Marks a directory as created by the quick start, so that a new run may empty it. The running
-/// quick start locks this file, and writes its process ID into it.
+/// Marks a directory as created by the sandbox, so that a new run may empty it. The running
+/// sandbox locks this file, and writes its process ID into it.
 const LOCK_FILE: &str = ".strongroom-deployment";
-/// The file that receives the quick start's standard error.
+/// The file that receives the sandbox's standard error.
 const LOG_FILE: &str = "sandbox.log";
-/// How many times the quick start restarts because another process took one of its ports.
+/// Locked while [`DemoDesk::complete`] runs. Afterward it has [`COMPLETE`], or the error.
+const COMPLETION_FILE: &str = "completion";
+const COMPLETE: &str = "complete";
+/// How many times the sandbox restarts because another process took one of its ports.
 const MAX_RESTARTS: usize = 3;
 /// The last line that the background process writes to its caller.
 const DETACHED: &str = "\0detached";
 
 static IS_DETACHED: AtomicBool = AtomicBool::new(false);
 
-/// A deployment's directory, locked against other quick starts for as long as this value exists.
+/// A deployment's directory, locked against other sandboxs for as long as this value exists.
 pub(crate) struct DeploymentDirectory {
     root: PathBuf,
     _lock: File,
@@ -91,8 +94,6 @@ impl DeploymentDirectory {
             let output = File::create(&log).expect("a log file");
             rustix::stdio::dup2_stderr(output).expect("standard error can be redirected");
             let Err(failure) = panic::catch_unwind(AssertUnwindSafe(&tour)) else { return };
-            let literal = failure.downcast_ref::<&str>().copied();
-            let message = failure.downcast_ref::<String>().map(String::as_str).or(literal);
             match ports::take_occupied() {
                 Some(port) if restarts < MAX_RESTARTS && !IS_DETACHED.load(Ordering::SeqCst) => {
                     println!(
@@ -100,7 +101,7 @@ impl DeploymentDirectory {
                     );
                 }
                 _ => {
-                    println!("\nThe deployment failed: {}", message.unwrap_or_default());
+                    println!("\nThe deployment failed: {}", panic_message(&*failure));
                     println!(
                         "Details are in {}, and the logs of the server and the signers are in the directories beside it.",
                         log.display()
@@ -110,6 +111,39 @@ impl DeploymentDirectory {
             }
         }
     }
+}
+
+pub(crate) fn panic_message(payload: &dyn Any) -> &str {
+    let literal = payload.downcast_ref::<&str>().copied();
+    payload.downcast_ref::<String>().map(String::as_str).or(literal).unwrap_or("no message")
+}
+
+/// Returns a path for a shell, relative to the working directory if it is below it.
+pub(crate) fn relative(path: &Path) -> String {
+    let here = std::env::current_dir().ok();
+    shell_word(here.and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path))
+}
+
+/// Starts the slow part of the demo's set-up. If it fails, the hot wallets still work.
+pub(crate) fn complete_in_background(demo: DemoDesk) {
+    let mut file = File::create(demo.root.join(COMPLETION_FILE)).expect("a file");
+    file.lock().expect("a lock");
+    std::thread::spawn(move || {
+        let outcome = panic::catch_unwind(|| demo.complete());
+        let message = outcome.as_ref().map_or_else(|panic| panic_message(&**panic), |()| COMPLETE);
+        file.write_all(message.as_bytes()).expect("a file");
+    });
+}
+
+/// Waits for [`complete_in_background`], in this process or another. Panics if that has failed.
+pub(crate) fn await_completion(stage: &Stage<'_>) {
+    let file = File::open(stage.demo.root.join(COMPLETION_FILE)).expect("a file");
+    if file.try_lock_shared().is_err() {
+        stage.note("The sandbox is still creating its cold wallet and its key backups.");
+        file.lock_shared().expect("a lock");
+    }
+    let outcome = io::read_to_string(file).expect("a file");
+    assert!(outcome == COMPLETE, "the cold wallet or the key backups weren't created: {outcome}");
 }
 
 /// Runs this command again in a session of its own, and relays its output until it calls
@@ -150,7 +184,7 @@ pub(crate) fn release_caller() {
     rustix::stdio::dup2_stdout(io::stderr()).expect("standard output can be redirected");
 }
 
-/// Stops the quick start in this directory, and waits for it to exit.
+/// Stops the sandbox in this directory, and waits for it to exit.
 pub(crate) fn stop(root: &Path) {
     let path = root.join(LOCK_FILE);
     let Some(lock) = File::open(&path).ok().filter(|lock| lock.try_lock_shared().is_err()) else {

@@ -1,9 +1,8 @@
-//! A complete deployment on local chains, for integrators and for `make quick-start`. Its HSM is
-//! SoftHSM.
+//! Runs the demo deployment on local chains.
 //!
-//! By default it [serves](serve) the API through a [`proxy`] that adds the sandbox's shortcuts, so
-//! that no shipped service contains one (`docs/integrate/sandbox.md`). With `--tour` it walks
-//! through the quick start's [`tour`] instead.
+//! It [serves](serve) the API and the console through a [`proxy`] that adds the sandbox's shortcuts,
+//! so that no shipped service contains one (`docs/integrate/sandbox.md`). The quick start's [`tour`]
+//! and the [`scenarios`] play on it.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this program prints what it does")]
 #![allow(
@@ -14,26 +13,35 @@
 
 mod approvers;
 mod controls;
+mod guest;
 mod lifecycle;
 mod problem;
 mod proxy;
+mod scenarios;
 mod serve;
+mod stage;
 mod tour;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
-use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Desk, Networks, Robbery};
+use serde_json::json;
+use strongroom_domain::key::Protocol;
+use strongroom_sandbox::deployment::demo::{DemoDesk, NETWORKS};
+use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 use strongroom_sandbox::installed::is_installed;
 use strongroom_sandbox::journey::unowned_address;
 
 use lifecycle::DeploymentDirectory;
+use scenarios::Scenario;
+use stage::Stage;
+
+const DEFAULT_PORT: u16 = 3008;
 
 /// Run a complete Strongroom on local chains.
 ///
-/// It prints its URL and an API token, and runs until Ctrl-C.
+/// It prints its links, and runs until Ctrl-C.
 #[derive(Parser)]
 #[command(after_help = "Example:\n  strongroom-sandbox --detach")]
 struct Arguments {
@@ -48,6 +56,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Part {
+    /// Play a scenario on the running deployment, or list them.
+    #[command(after_help = "Example:\n  strongroom-sandbox demo cold-withdrawal")]
+    Demo {
+        /// The scenario's name.
+        #[arg(value_parser = Scenario::parse)]
+        scenario: Option<Scenario>,
+    },
     /// Stop the running deployment.
     #[command(after_help = "Example:\n  strongroom-sandbox stop")]
     Stop,
@@ -75,11 +90,10 @@ enum Part {
     },
 }
 
-#[derive(Args)]
+#[derive(Args, Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "these are command-line flags")]
 struct Run {
-    /// Run the quick start instead: withdrawals on Bitcoin, Litecoin and Ethereum, an audit, and
-    /// links to the console.
+    /// Begin with the quick start's tour: withdrawals on each chain, refusals and an audit.
     #[arg(long)]
     tour: bool,
     /// Stop everything after the last step.
@@ -95,10 +109,10 @@ struct Run {
     #[arg(long, requires = "tour")]
     lightning: bool,
     /// Port of the console and the API. If it is taken, another one is used.
-    #[arg(long, default_value_t = 3008)]
+    #[arg(long, default_value_t = DEFAULT_PORT)]
     port: u16,
     /// IP address to listen on, such as 0.0.0.0 in a container.
-    #[arg(long, value_name = "IP", conflicts_with = "tour", default_value = "127.0.0.1")]
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     bind: IpAddr,
     /// Take the screenshots for the documentation into this directory, then stop everything.
     #[arg(long, requires = "tour")]
@@ -111,7 +125,7 @@ struct Run {
     #[arg(long, value_name = "FILE", requires = "orders")]
     orders_token_file: Option<PathBuf>,
     /// After how many seconds without a witnessed checkpoint the mirror is stale. At least 10.
-    #[arg(long, value_name = "SECONDS", conflicts_with = "tour", default_value_t = 120)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     #[arg(value_parser = clap::value_parser!(u64).range(10..))]
     max_staleness: u64,
 }
@@ -124,13 +138,13 @@ fn callback_url(text: &str) -> Result<String, &'static str> {
 
 fn main() {
     let Arguments { root, options, part } = Arguments::parse();
+    strongroom_sandbox::patience::extend();
     let Some(part) = part else { return start(&root, &options) };
     match part {
         Part::Stop => lifecycle::stop(&root),
-        Part::Status => {
-            let server = desk(&root).url;
-            println!("{}", serve::saved_url(&root).unwrap_or(server));
-        }
+        Part::Status => println!("{}", desk(&root).origin),
+        Part::Demo { scenario: None } => scenarios::list(),
+        Part::Demo { scenario: Some(scenario) } => scenario.play(&desk(&root)),
         Part::SetupHsm => setup_hsm(&desk(&root)),
         Part::SetupApprovalWorkflows => setup_approval_workflows(&desk(&root)),
         Part::CreateTestWallets => create_test_wallets(&desk(&root)),
@@ -138,7 +152,7 @@ fn main() {
     }
 }
 
-/// Runs the sandbox or the tour, in this process or in the background.
+/// Runs the sandbox, in this process or in the background.
 fn start(root: &Path, options: &Run) {
     if options.detach && !options.background {
         return lifecycle::detach();
@@ -146,8 +160,7 @@ fn start(root: &Path, options: &Run) {
     if options.background {
         lifecycle::exit_with_caller();
     }
-    let run: fn(&Path, &Run) = if options.tour { tour::run } else { serve::run };
-    DeploymentDirectory::lock(root).run(|| run(root, options));
+    DeploymentDirectory::lock(root).run(|| serve::run(root, options));
 }
 
 /// Lets the user attack a deployment from a root shell on its server. Returns the shell's exit
@@ -169,20 +182,9 @@ fn rob(root: &Path, command: Option<&str>) -> i32 {
     status.code().unwrap_or(1)
 }
 
-/// Writes the users' CLI configurations. Returns the path of the initiator's, and a command line
-/// that runs `strongroom status` with it.
-fn configure_cli(desk: &Desk) -> (PathBuf, String) {
-    let config = desk.institution.write_cli_configs(&desk.url);
-    let cli = desk.binaries.cli();
-    let binary = Path::new(if is_installed() { "strongroom".as_ref() } else { cli.get_program() });
-    let here = std::env::current_dir().unwrap_or_default();
-    // A shell would look a bare file name up in its `PATH`.
-    let shorten = |path: &Path| {
-        let relative = path.strip_prefix(&here).ok().filter(|rest| rest.components().count() > 1);
-        shell_word(relative.unwrap_or(path))
-    };
-    let status = format!("{} status --config {}", shorten(binary), shorten(&config));
-    (config, status)
+/// Returns what the user types for one of our subcommands.
+fn command_for(subcommand: &str) -> String {
+    format!("{} {subcommand}", if is_installed() { "strongroom-sandbox" } else { "make" })
 }
 
 /// Quotes a path if a shell would otherwise split or expand it.
@@ -195,8 +197,8 @@ fn shell_word(path: &Path) -> String {
 }
 
 /// Loads the users of the deployment that is running in this directory.
-fn desk(root: &Path) -> Desk {
-    Desk::open(root).unwrap_or_else(|error| give_up(&error.to_string()))
+fn desk(root: &Path) -> DemoDesk {
+    DemoDesk::open(root).unwrap_or_else(|error| give_up(&error.to_string()))
 }
 
 /// Exits with a one-line message and no backtrace, for errors that the user can fix.
@@ -205,36 +207,40 @@ fn give_up(why: &str) -> ! {
     std::process::exit(1)
 }
 
-fn setup_hsm(desk: &Desk) {
-    let key = desk.key(Network::ETHEREUM_DEV);
-    println!("Generated key {key} in the deployment's HSM, after 2 of 3 approvals.");
+fn setup_hsm(demo: &DemoDesk) {
+    let key = demo.desk.key_of(Protocol::Pkcs11Secp256k1);
+    println!("Generated key {key} in the HSM of geneva-2, after 2 of 3 approvals.");
 }
 
-fn setup_approval_workflows(desk: &Desk) {
-    let destinations: Vec<_> =
-        desk.networks.iter().map(|network| (*network, unowned_address(*network))).collect();
-    desk.allow(&destinations);
-    let version = desk.initiator().get("/policy").ok()["version"].take();
-    println!(
-        "Policy version {version} is in force, after 2 of 3 approvals. It adds to the allowlist:"
-    );
-    for (network, address) in destinations {
+fn setup_approval_workflows(demo: &DemoDesk) {
+    const LABEL: &str = "Lakeside OTC desk";
+    // The set-up changes the policy too.
+    lifecycle::await_completion(&Stage::new(demo));
+    let mut policy = demo.desk.policy();
+    let destinations = policy["destinations"].as_array_mut().expect("a list");
+    destinations.retain(|entry| entry["label"] != LABEL);
+    println!("Adding {LABEL:?} to the allowlist, which takes 2 of 3 approvals:");
+    for network in NETWORKS {
+        let address = unowned_address(network);
         println!("   {:<18} {address}", network.name());
+        destinations.push(json!({ "label": LABEL, "network": network, "address": address }));
     }
-    println!("A withdrawal to these addresses needs 2 of 3 approvers, other than its initiator.");
+    demo.desk.enact(policy);
     println!(
-        "The console shows all rules at {}/policy",
-        desk.url.replace("127.0.0.1", "localhost")
+        "The new policy is in force. A withdrawal needs 2 of 3 approvers, other than its initiator."
     );
+    println!("The console shows all rules at {}/policy", demo.origin);
 }
 
-fn create_test_wallets(desk: &Desk) {
-    // A Lightning node has only one wallet.
-    for network in desk.networks.iter().copied().filter(|network| !network.has_own_node()) {
-        let custody = desk.custody(network);
-        println!("{network}");
-        println!("   wallet           {}", custody.wallet);
-        println!("   account          {}", custody.account);
-        println!("   deposit address  {}", custody.address);
+fn create_test_wallets(demo: &DemoDesk) {
+    let stage = Stage::new(demo);
+    lifecycle::await_completion(&stage);
+    for network in NETWORKS {
+        let wallet = format!("Test {}", network.symbol());
+        stage.run(&format!("strongroom wallet create {wallet:?} --network {network}"));
+        demo.deposit_address(&wallet, "Halden Treasury");
+        stage.run(&format!("strongroom wallet address {wallet:?} --client \"Aurora Capital\""));
     }
+    demo.back_up_shares();
+    println!("The faucet at {}/sandbox can fund these addresses.", demo.origin);
 }

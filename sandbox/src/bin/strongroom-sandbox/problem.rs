@@ -8,11 +8,10 @@ use axum::{
 };
 use serde_json::{Map, Value, json};
 use strongroom_domain::{Network, NetworkClass};
-use strongroom_sandbox::deployment::Lie;
+use strongroom_sandbox::deployment::{Lie, demo::NETWORKS};
 use uuid::Uuid;
 
-/// The networks that have a node in the sandbox.
-pub(crate) const NETWORKS: [Network; 2] = [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV];
+const NETWORK_NAMES: &str = "bitcoin-regtest, litecoin-regtest or ethereum-dev";
 
 /// An error response in the API's format (RFC 9457).
 #[derive(Debug)]
@@ -68,7 +67,7 @@ pub(crate) fn require_local(network: Network, field: &str) -> Result<Network, Pr
         NetworkClass::Mainnet | NetworkClass::Custom => ("mainnet_refused", "can hold real funds"),
         NetworkClass::Testnet | NetworkClass::Local => ("network_unavailable", "has no node here"),
     };
-    let fix = format!("names {network}, which {why}: use litecoin-regtest or ethereum-dev");
+    let fix = format!("names {network}, which {why}: use {NETWORK_NAMES}");
     Err(Problem { status: StatusCode::UNPROCESSABLE_ENTITY, code, ..Problem::invalid(field, &fix) })
 }
 
@@ -126,7 +125,7 @@ impl Fields {
 
     /// Returns the field `network`, which must be one of [`NETWORKS`].
     pub(crate) fn network(&self) -> Result<Network, Problem> {
-        let unknown = || Problem::invalid("network", "must be litecoin-regtest or ethereum-dev");
+        let unknown = || Problem::invalid("network", &format!("must be {NETWORK_NAMES}"));
         let network = self.text("network", "litecoin-regtest")?.parse::<Network>().ok();
         require_local(network.ok_or_else(unknown)?, "network")
     }

@@ -2,7 +2,9 @@
 //! WebSockets, except for the routes in [`dispatch`]. Requests with the sandbox's API token go to the
 //! mirror, and all others to the custody server.
 
+use std::any::Any;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc::Sender};
 use std::time::Instant;
 
@@ -11,42 +13,56 @@ use axum::{
     body::{Body, Bytes, to_bytes},
     extract::{Request, State},
     http::{HeaderMap, HeaderValue, Method, StatusCode, header},
-    response::{Html, IntoResponse as _, Response},
+    response::{IntoResponse as _, Response},
 };
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use strongroom_domain::Network;
+use strongroom_sandbox::deployment::demo::Demo;
 use tokio::{net::TcpStream, sync::oneshot};
 use uuid::Uuid;
 
 use crate::controls::{CONTROLS, Sandbox};
 use crate::problem::{Problem, require_local};
+use crate::{guest, lifecycle::panic_message};
 
 /// The longest body that the proxy buffers. It exceeds the server's limit for these routes.
 const MAX_BODY_BYTES: usize = 1 << 20;
-
-const EXPLORER: &str = include_str!("pages/graphql.html");
-const EXPLORER_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
-    style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'";
 
 /// A message to the thread that owns the [`Sandbox`].
 pub(crate) enum Job {
     /// Work for a request.
     Run(Box<dyn FnOnce(&mut Sandbox) + Send>),
-    /// SIGINT or SIGTERM has arrived.
+    /// SIGINT or SIGTERM has arrived, or a one-shot tour has ended.
     Stop,
+    /// The tour has panicked with this payload.
+    Fail(Box<dyn Any + Send>),
 }
 
-/// How the proxy reaches the mirror.
-pub(crate) struct MirrorRoute {
+/// What the proxy learns once the demo has started.
+pub(crate) struct Upstreams {
     /// The mirror's port on loopback.
-    pub(crate) port: u16,
+    port: u16,
     /// The mirror's API token, which the shortcuts also require.
-    pub(crate) token: String,
+    token: String,
+    /// The custody server's API token for the read-only guest.
+    guest_token: String,
     /// Until when identities and payees are held back, because the compliance server would refuse
     /// them. Waiting for that at the start would delay everything else too.
-    pub(crate) intake_opens: Instant,
+    intake_opens: Instant,
+}
+
+impl Upstreams {
+    pub(crate) fn new(demo: &Demo) -> Self {
+        let guest_token = std::fs::read_to_string(demo.desk.root.join("users/guest.token"));
+        Self {
+            port: demo.mirror.port,
+            token: demo.mirror.token(),
+            guest_token: guest_token.expect("a token").trim().to_owned(),
+            intake_opens: demo.intake_opens,
+        }
+    }
 }
 
 /// The state of the proxy's handler.
@@ -54,8 +70,7 @@ pub(crate) struct MirrorRoute {
 pub(crate) struct Proxy {
     /// The custody server's port on loopback.
     pub(crate) server_port: u16,
-    /// Set once the mirror has started.
-    pub(crate) mirror: Arc<OnceLock<MirrorRoute>>,
+    pub(crate) upstreams: Arc<OnceLock<Upstreams>>,
     /// The queue of the thread that owns the [`Sandbox`].
     pub(crate) jobs: Sender<Job>,
 }
@@ -72,25 +87,27 @@ impl Proxy {
         task: impl FnOnce(&mut Sandbox) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
         let (sender, receiver) = oneshot::channel();
-        // If the job panics or never runs, `sender` is dropped, which the receiver reports.
-        let job = move |sandbox: &mut Sandbox| drop(sender.send(task(sandbox)));
-        drop(self.jobs.send(Job::Run(Box::new(job))));
-        receiver.await.unwrap_or_else(|_| {
-            let detail = "the sandbox failed: see sandbox.log in its directory";
+        let failed = |why: &str| {
+            let detail = format!("the sandbox failed: {why}");
             Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "sandbox_failed", detail))
-        })
+        };
+        drop(self.jobs.send(Job::Run(Box::new(move |sandbox| {
+            let outcome = catch_unwind(AssertUnwindSafe(|| task(sandbox)));
+            drop(sender.send(outcome.unwrap_or_else(|panic| failed(panic_message(&*panic)))));
+        }))));
+        receiver.await.unwrap_or_else(|_| failed("it is stopping"))
     }
 
     fn has_token(&self, headers: &HeaderMap) -> bool {
         let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let credential = value.and_then(|value| value.split_once(' '));
-        credential.zip(self.mirror.get()).is_some_and(|((scheme, token), mirror)| {
+        credential.zip(self.upstreams.get()).is_some_and(|((scheme, token), mirror)| {
             scheme.eq_ignore_ascii_case("bearer") && token == mirror.token
         })
     }
 
     fn require_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        let detail = "send the API token that the sandbox printed, as `Authorization: Bearer …`";
+        let detail = "send the API token from sandbox.env, as `Authorization: Bearer …`";
         let refusal = || Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail);
         self.has_token(headers).then_some(()).ok_or_else(refusal)
     }
@@ -155,12 +172,13 @@ impl Proxy {
         Ok(Response::from_parts(head, Body::from(wallet.to_string())))
     }
 
-    async fn forward(&self, request: Request) -> Result<Response, Problem> {
+    pub(crate) async fn forward(&self, request: Request) -> Result<Response, Problem> {
         let headers = request.headers();
         // A WebSocket can send its token after the handshake, which is too late to choose.
         let is_anonymous_socket =
             headers.contains_key(header::UPGRADE) && !headers.contains_key(header::AUTHORIZATION);
-        let mirror = self.mirror.get().filter(|_| is_anonymous_socket || self.has_token(headers));
+        let mirror =
+            self.upstreams.get().filter(|_| is_anonymous_socket || self.has_token(headers));
         let (name, port) =
             mirror.map_or(("custody server", self.server_port), |mirror| ("mirror", mirror.port));
         exchange(port, request).await.map_err(|error| {
@@ -170,7 +188,7 @@ impl Proxy {
     }
 }
 
-/// Serves the sandbox's own routes, adds the shortcuts for votes and wallets, and forwards
+/// Serves the sandbox's own routes, adds the shortcuts for votes, wallets and guests, and forwards
 /// everything else.
 async fn dispatch(State(proxy): State<Proxy>, request: Request) -> Result<Response, Problem> {
     let path = request.uri().path().to_owned();
@@ -178,24 +196,26 @@ async fn dispatch(State(proxy): State<Proxy>, request: Request) -> Result<Respon
     let proposal = path.strip_prefix("/api/v1/approvals/").and_then(|id| Uuid::parse_str(id).ok());
     // The mirror forwards through this proxy too, and would time out during key generation.
     let is_service_account = request.headers().contains_key("signature");
-    if path == "/sandbox/graphql" && !is_post {
-        Ok(([(header::CONTENT_SECURITY_POLICY, EXPLORER_POLICY)], Html(EXPLORER)).into_response())
+    if let Some(page) = guest::own_page(&request) {
+        Ok(page)
     } else if let Some(name) = path.strip_prefix("/sandbox/") {
         proxy.control(name, request).await
     } else if let Some(proposal) = proposal.filter(|_| is_post) {
         proxy.vote(proposal, request).await
     } else if is_post && path == "/api/v1/wallets" && !is_service_account {
         proxy.create_wallet(request).await
+    } else if let Some(upstreams) = proxy.upstreams.get().filter(|_| guest::is_browsing(&request)) {
+        guest::forward(&proxy, request, &upstreams.guest_token).await
     } else {
         let is_intake = is_post && (path.ends_with("/identity") || path.ends_with("/payees"));
-        if let Some(mirror) = proxy.mirror.get().filter(|_| is_intake) {
+        if let Some(mirror) = proxy.upstreams.get().filter(|_| is_intake) {
             tokio::time::sleep_until(mirror.intake_opens.into()).await;
         }
         proxy.forward(request).await
     }
 }
 
-async fn buffer(body: Body) -> Result<Bytes, Problem> {
+pub(crate) async fn buffer(body: Body) -> Result<Bytes, Problem> {
     to_bytes(body, MAX_BODY_BYTES).await.map_err(|error| {
         let detail = format!("the body is incomplete or exceeds 1 MiB: {error}");
         Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)

@@ -1,96 +1,140 @@
-//! Starts the sandbox, and runs its jobs until it is stopped.
+//! Starts the demo behind its proxy, and runs the sandbox's jobs until it is stopped.
 
-use std::fs::File;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::net::IpAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use strongroom_sandbox::deployment::{Deployment, Integration, NodeLiar, OrderCallback};
-use strongroom_sandbox::regtest::ports::port_or_another;
+use axum::{Router, response::Redirect};
+use strongroom_sandbox::deployment::demo::{BLOCK_POLL_MS, Demo, DemoDesk, DemoOptions};
+use strongroom_sandbox::deployment::{OrderCallback, write_private};
+use strongroom_sandbox::journey::text;
+use strongroom_sandbox::regtest::ports::{free_port, port_or_another};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::controls::{FEE_CACHE_MS, Sandbox};
-use crate::proxy::{Job, MirrorRoute, Proxy};
-use crate::{Run, configure_cli, lifecycle, shell_word};
+use crate::controls::Sandbox;
+use crate::proxy::{Job, Proxy, Upstreams};
+use crate::stage::Stage;
+use crate::{DEFAULT_PORT, Run, command_for, lifecycle, shell_word, tour};
 
 /// The file with the URL, the API token and the CLI's configuration, for a shell to source.
-const ENVIRONMENT_FILE: &str = "sandbox.env";
+pub(crate) const ENVIRONMENT_FILE: &str = "sandbox.env";
 
-/// The polling interval of automatic mining and approvals, and of the server's block scans, in
-/// milliseconds.
-const TICK_MS: u64 = 500;
+/// The port and the first page of the security monitor, and of the compliance reports. These ports
+/// redirect to the console, so that one sign-in covers all three dashboards.
+const DASHBOARDS: [(u16, &str); 2] = [(8505, "/security"), (8506, "/reports")];
+/// The port of the compliance server's console.
+const COMPLIANCE_PORT: u16 = 8507;
 
-/// Runs the sandbox until SIGINT or SIGTERM.
+/// Runs the sandbox until SIGINT or SIGTERM, or until the end of a tour that stops it.
 pub(crate) fn run(root: &Path, options: &Run) {
+    println!("== Starting a server, 7 signers, 2 observers, a mirror, and three chains");
     let runtime = Runtime::new().expect("a runtime");
     let port = port_or_another(options.port);
-    let listener = runtime.block_on(TcpListener::bind((options.bind, port))).expect("a free port");
-    // Passkeys need a host name.
-    let url = format!("http://localhost:{port}");
-    let orders = order_callback(options);
-    println!("Starting the sandbox: a server, four signers, a mirror, an observer and two chains.");
-    let mut attachments = None;
-    let deployment = Deployment::initialize_with(root, |server| {
-        server.set_origin(&url);
-        server.allow_local_webhooks();
-        server.set_timing(&format!("block_poll_ms = {TICK_MS}\nfee_cache_ms = {FEE_CACHE_MS}"));
-        attachments = Some((Box::new(server.monitor()), NodeLiar::insert(server)));
-    });
-    let (monitor, nodes) = attachments.expect("a configured server");
-    // Service accounts sign their requests for the server's origin, so they need the proxy to start.
+    // A sandbox on another port leaves the well-known ones to the first.
+    let choose = |known| if port == DEFAULT_PORT { port_or_another(known) } else { free_port() };
+    let setup = DemoOptions {
+        // Passkeys need a host name.
+        origin: format!("http://localhost:{port}"),
+        server_port: free_port(),
+        compliance_address: (options.bind, choose(COMPLIANCE_PORT)).into(),
+        orders: order_callback(options),
+        max_staleness_s: Some(options.max_staleness),
+        has_lightning: options.lightning,
+    };
     let (jobs, queue) = mpsc::channel();
-    let route = Arc::new(OnceLock::new());
-    let server_port = deployment.server.port;
-    let router =
-        Proxy { server_port, mirror: Arc::clone(&route), jobs: jobs.clone() }.into_router();
-    runtime.spawn(async move { axum::serve(listener, router).await });
-    let integration = Integration::start(&deployment, orders.as_ref(), |mirror| {
-        mirror.origin = Some(url.clone());
-        mirror.max_staleness_s = Some(options.max_staleness);
-        mirror.allow_local_webhooks();
+    let upstreams = Arc::new(OnceLock::new());
+    let proxy =
+        Proxy { server_port: setup.server_port, upstreams: upstreams.clone(), jobs: jobs.clone() };
+    listen(&runtime, (options.bind, port), proxy.into_router());
+    let dashboards = DASHBOARDS.map(|(known, page)| {
+        let (port, redirect) = (choose(known), Redirect::temporary(&(setup.origin.clone() + page)));
+        listen(&runtime, (options.bind, port), Router::new().fallback(async move || redirect));
+        port
     });
-    let token = integration.mirror.token();
-    let environment = format!("export API={url}\nexport TOKEN={token}\n");
-    let (port, intake_opens) = (integration.mirror.port, integration.intake_opens);
-    route.get_or_init(|| MirrorRoute { port, token, intake_opens });
-    let (cli_config, status) = configure_cli(&deployment.desk);
-    let mut sandbox = Sandbox::new(deployment, integration, url, monitor, nodes);
-    stop_on_signal(&runtime, jobs);
 
-    let path = root.join(ENVIRONMENT_FILE);
-    let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
-    let saved = format!("{environment}export STRONGROOM_CONFIG={}\n", shell_word(&cli_config));
-    file.and_then(|mut file| file.write_all(saved.as_bytes())).expect("a file");
-    println!("\n{environment}\nThese lines are also in {}.", path.display());
-    println!("Try the CLI: {status}");
-    if options.background {
-        println!("Stop the sandbox with `make stop` or `strongroom-sandbox stop`.");
-        lifecycle::release_caller();
-    } else {
-        println!("Stop the sandbox with Ctrl-C.");
-    }
+    let demo = Demo::start(root, &setup);
+    let (desk, token) = (demo.desk.clone(), demo.mirror.token());
+    upstreams.get_or_init(|| Upstreams::new(&demo));
+    let mut sandbox = Sandbox::new(demo);
+    stop_on_signal(&runtime, jobs.clone());
+    write_environment(&desk, &token);
+    lifecycle::complete_in_background(desk.clone());
+
+    let options = options.clone();
+    // This thread calls the sandbox's routes, which the main thread serves.
+    thread::spawn(move || {
+        let present = || {
+            if options.tour {
+                tour::run(&Stage::quiet(&desk), &options, &jobs);
+            }
+            if options.oneshot || options.screenshots.is_some() {
+                return drop(jobs.send(Job::Stop));
+            }
+            show_links(&desk, dashboards, &token, &options);
+        };
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(present)) {
+            drop(jobs.send(Job::Fail(panic)));
+        }
+    });
     work(&mut sandbox, &queue);
     runtime.shutdown_background();
-    sandbox.stop();
+    sandbox.demo.into_deployment().stop();
+}
+
+fn listen(runtime: &Runtime, address: (IpAddr, u16), router: Router) {
+    let listener = runtime.block_on(TcpListener::bind(address)).expect("a free port");
+    runtime.spawn(async move { axum::serve(listener, router).await });
+}
+
+fn write_environment(demo: &DemoDesk, token: &str) {
+    let DemoDesk { desk, root, origin, .. } = demo;
+    let config = shell_word(&root.join("users/initiator.toml"));
+    let cli = desk.binaries.cli();
+    let binaries = shell_word(Path::new(cli.get_program()).parent().expect("a directory"));
+    let (client, wallet) = (demo.client("Aurora Capital"), text(&demo.wallet("Hot BTC"), "id"));
+    let text = format!(
+        "export API={origin}\nexport TOKEN={token}\nexport GENESIS={}\n\
+         export CLIENT={client}\nexport WALLET={wallet}\n\
+         export STRONGROOM_CONFIG={config}\nexport PATH={binaries}:\"$PATH\"\n",
+        desk.institution.genesis
+    );
+    write_private(&root.join(ENVIRONMENT_FILE), text);
+}
+
+fn show_links(demo: &DemoDesk, [security, reports]: [u16; 2], token: &str, options: &Run) {
+    let origin = &demo.origin;
+    let environment = lifecycle::relative(&demo.root.join(ENVIRONMENT_FILE));
+    let stop = if options.background { command_for("stop") } else { "Ctrl-C".to_owned() };
+    println!(
+        "
+The sandbox is running. It is a test deployment: never send real funds to it.
+   Custody dashboard    {origin}
+   Security monitor     http://localhost:{security}
+   Compliance reports   http://localhost:{reports}
+   Sign in, use the faucet, or explore REST and GraphQL:
+      {origin}/sandbox#token={token}
+
+   Play a scenario      {}
+   Use the CLI or curl  . {environment} && strongroom status
+   Stop everything      {stop}",
+        command_for("demo")
+    );
+    if options.background {
+        lifecycle::release_caller();
+    }
 }
 
 fn order_callback(options: &Run) -> Option<OrderCallback> {
     let token = options.orders_token_file.as_ref().map(|file| {
-        std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+        fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
     });
     Some(OrderCallback { url: options.orders.clone()?, token })
-}
-
-/// Returns the URL of the sandbox in this directory, or `None` if the tour runs there.
-pub(crate) fn saved_url(root: &Path) -> Option<String> {
-    let environment = std::fs::read_to_string(root.join(ENVIRONMENT_FILE)).ok()?;
-    environment.lines().find_map(|line| line.strip_prefix("export API=")).map(str::to_owned)
 }
 
 fn stop_on_signal(runtime: &Runtime, jobs: Sender<Job>) {
@@ -103,17 +147,20 @@ fn stop_on_signal(runtime: &Runtime, jobs: Sender<Job>) {
             _ = terminate.recv() => {}
         }
         drop(jobs.send(Job::Stop));
+        // A job may be waiting for a service that the same Ctrl-C has ended.
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        std::process::exit(130);
     });
 }
 
-/// Runs jobs until [`Job::Stop`], and mines and approves between them. A panic fails only its job,
-/// and is logged.
+/// Runs jobs until [`Job::Stop`], and mines and approves between them.
 fn work(sandbox: &mut Sandbox, queue: &Receiver<Job>) {
-    let tick = Duration::from_millis(TICK_MS);
+    let tick = Duration::from_millis(BLOCK_POLL_MS);
     let mut attended = Instant::now();
     loop {
         match queue.recv_timeout(tick.saturating_sub(attended.elapsed())) {
-            Ok(Job::Run(job)) => drop(catch_unwind(AssertUnwindSafe(|| job(sandbox)))),
+            Ok(Job::Run(job)) => job(sandbox),
+            Ok(Job::Fail(panic)) => resume_unwind(panic),
             Ok(Job::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {}
         }

@@ -1,96 +1,147 @@
-//! The steps of the quick start. Each asserts its result, so the first failure panics.
+//! The quick start's tour of the sandbox. Each step asserts its result, so the first failure panics.
 
-use std::path::Path;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::mpsc::{self, Sender};
 
 use serde_json::{Value, json};
-use strongroom_domain::{Amount, Asset, Network, attestation::AttestedFact, key::Protocol};
-use strongroom_sandbox::deployment::{ComplianceServer, Deployment, FAST_OBSERVER_POLL, Networks};
-use strongroom_sandbox::installed::is_installed;
-use strongroom_sandbox::invitations::Newcomers;
-use strongroom_sandbox::journey::{Custody, Payment, amounts, text};
-use strongroom_sandbox::regtest::{COIN, LightningNetwork, ports::port_or_another};
-use tokio::signal::unix::{SignalKind, signal};
+use strongroom_domain::{Amount, Digest, Network};
+use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET};
+use strongroom_sandbox::deployment::{Client, Deployment};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::LightningNetwork;
 
-use crate::{Run, configure_cli, lifecycle};
+use crate::approvers::MANUAL_PREFIX;
+use crate::proxy::Job;
+use crate::stage::{Order, Stage, Transaction};
+use crate::{Run, lifecycle, scenarios};
 
-const SECURITY_PORT: u16 = 8505;
-const COMPLIANCE_PORT: u16 = 8506;
+/// The tour's withdrawals, each with the kind of key that signs it.
+const WITHDRAWALS: [(Order<'_>, &str); 4] = [
+    (
+        Order { amount: "0.2 BTC", wallet: "Hot BTC", client: "Aurora Capital" },
+        "2-of-3 MPC (FROST)",
+    ),
+    (Order { amount: "2 LTC", wallet: "Hot LTC", client: "Nordlys Pension" }, "2-of-3 MPC (FROST)"),
+    (Order { amount: "2 ETH", wallet: HSM_WALLET, client: "Müller & Söhne" }, "an HSM"),
+    (
+        Order { amount: "7500 USDX", wallet: "Hot ETH", client: "Harbor Trading" },
+        "2-of-3 MPC (ECDSA)",
+    ),
+];
+const SMALL: Order<'_> = Order { amount: "0.05 BTC", ..WITHDRAWALS[0].0 };
 
-/// Runs all steps. Unless the options end the deployment earlier, returns only after SIGINT or
-/// SIGTERM.
-pub(crate) fn run(root: &Path, options: &Run) {
-    let started = Instant::now();
-    println!("\n== Starting the deployment. All steps take about a minute.");
-    let networks = if options.lightning { Networks::with_lightning() } else { Networks::start() };
-    let mut strongroom =
-        Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);
-    // Takes effect when the next step restarts the server. `strongroom-server check` reads it.
-    let _ = strongroom.server.monitor();
-    let compliance_port = port_or_another(COMPLIANCE_PORT);
-    strongroom.server.link_compliance_console(compliance_port);
-    strongroom.server.make_reserves_public();
-    let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
-    let _prices = strongroom.follow_test_prices();
-    strongroom.enroll_observer(FAST_OBSERVER_POLL);
-    strongroom.observer().start();
-    show("services", "a server, 3 MPC signers, an HSM signer, an observer and the chain nodes");
-    show("quorum", "2 of 3 approvers");
-    show("prices", "made up, in USD, and signed by `strongroom price-feed`");
+pub(crate) fn run(stage: &Stage<'_>, options: &Run, jobs: &Sender<Job>) {
+    println!("== Withdrawals, each screened, and approved by 2 of 3 approvers");
+    let paid = WITHDRAWALS.map(|(order, key)| {
+        let transaction = stage.await_paid(&stage.request(order, ""));
+        let txid: String = text(&transaction, "txid").chars().take(12).collect();
+        show("paid", &format!("{:<10} signed by {key}, txid {txid}…", order.amount));
+        transaction
+    });
+    show_refusals(stage);
 
-    println!("== A withdrawal on Litecoin, with a 2-of-3 MPC key (FROST)");
-    let (litecoin, transfer) = withdrawal(&strongroom, Network::LITECOIN_REGTEST, "Aurora Capital");
-    let mut transfers = vec![transfer];
-    show_refusals(&strongroom, &litecoin);
-    println!("   The first withdrawal was confirmed after {} s.", started.elapsed().as_secs());
-    println!("== A withdrawal on Ethereum, with an HSM key");
-    let (ether, transfer) = withdrawal(&strongroom, Network::ETHEREUM_DEV, "Müller & Söhne");
-    println!("== A withdrawal of an ERC-20 token, with a 2-of-3 MPC key (threshold ECDSA)");
-    transfers.extend([transfer, token_withdrawal(&strongroom, &ether)]);
-    println!("== A withdrawal on Bitcoin, with a 2-of-3 MPC key (FROST)");
-    transfers.push(withdrawal(&strongroom, Network::BITCOIN_REGTEST, "Pension Fund 17").1);
+    lifecycle::await_completion(stage);
+    println!("== Cold storage");
+    let air_gap =
+        if stage.demo.vaults[0].is_simulated { "a simulated air gap" } else { "no network" };
+    show("funded", &format!("{COLD_WALLET}, a 2-of-3 multisig wallet on signers with {air_gap}"));
+    println!("== Audit");
+    audit(stage, &paid);
+    scenarios::prove_reserves(stage);
+    show("verified", "a client's balances in the exported proof of reserves");
     if options.lightning {
-        transfers.push(over_lightning(&mut strongroom));
+        let (sender, outcome) = mpsc::channel();
+        drop(jobs.send(Job::Run(Box::new(move |sandbox| {
+            let pay = AssertUnwindSafe(|| over_lightning(&mut sandbox.demo.deployment));
+            drop(sender.send(catch_unwind(pay)));
+        }))));
+        outcome.recv().expect("a running sandbox").unwrap_or_else(|panic| resume_unwind(panic));
     }
-    audit(&strongroom, &transfers);
-    prove_reserves(&mut strongroom);
-    if !options.oneshot {
-        strongroom.slow_down_polling();
-    }
-    let compliance_server = screen_sanctions(&strongroom, &ether, compliance_port);
-    let officer = &strongroom.desk.institution.approvers[1].id;
-    let (officer_link, officer_secret) =
-        compliance_server.invite_to_both_consoles(&strongroom.desk, officer);
-    println!("== Console users");
-    let waiting = Payment { amount: litecoin.amount / 4, ..litecoin };
-    let newcomers = strongroom.invite_newcomers(&waiting);
-    let amount = native_amount(Network::LITECOIN_REGTEST, waiting.amount);
-    show("pending", &format!("a withdrawal of {amount} has 1 of 2 approvals"));
+
+    println!("== Waiting for you, once you sign in as Alice");
+    let pending = request_manually(stage, "");
+    let approval = approval_id(stage, &pending);
+    stage.api.wait(&format!("/approvals/{approval}"), TIMEOUT, |row| row["vote_count"] == 1);
+    show("approve", &format!("a withdrawal of {}, which has 1 of 2 approvals", SMALL.amount));
+    show("review", "the held deposit");
     println!("\nEvery step succeeded.");
     if let Some(directory) = &options.screenshots {
-        strongroom.take_screenshots(&newcomers, &officer_link, directory);
+        stage.demo.take_screenshots(&pending.id, &approval, directory);
         println!("The screenshots are in {}.", directory.display());
-    } else if options.oneshot {
-        let again = if is_installed() { "strongroom-sandbox --tour" } else { "make quick-start" };
-        println!(
-            "To explore the console and the API, run `{again}`, which leaves everything running."
-        );
-    } else {
-        println!("\nThe deployment is running:");
-        show("console", &strongroom.server.page(""));
-        show("security", &security);
-        show("compliance", &compliance_server.console);
-        show("API", &format!("{}/api/v1/openapi.json, and /graphql", strongroom.server.url()));
-        show("logs", &format!("{}/*/*.log", root.display()));
-        show_next_steps(&strongroom, root, &newcomers, &officer_link, &officer_secret);
-        attend_until_signal(&strongroom, options.background);
     }
-    strongroom.stop();
 }
 
 fn show(label: &str, value: &str) {
-    println!("   {label:<11}{value}");
+    println!("   {label:<10}{value}");
+}
+
+/// Requests a withdrawal on which at most one bot votes.
+fn request_manually(stage: &Stage<'_>, options: &str) -> Transaction {
+    let (command, external_id) = stage.withdrawal_command(SMALL, MANUAL_PREFIX);
+    stage.run(&format!("{command} {options}"));
+    stage.transaction(&external_id)
+}
+
+fn approval_id(stage: &Stage<'_>, transaction: &Transaction) -> String {
+    text(&stage.follow(transaction, |row| row["state"] == "pending_approval"), "approval_id")
+}
+
+fn show_refusals(stage: &Stage<'_>) {
+    println!("== What the policy refuses");
+    let is_refused = |command: &str, code: &str| {
+        let refusal = stage.run_refused(command);
+        assert!(refusal.contains(code), "{refusal}");
+    };
+    let (too_large, _) = stage.withdrawal_command(
+        Order { amount: "11 LTC", client: "Aurora Capital", ..WITHDRAWALS[1].0 },
+        "order-",
+    );
+    is_refused(&too_large, "amount_tier");
+    show("blocked", "a withdrawal above the highest approval tier");
+
+    let as_bot = "--config users/bot-2.toml";
+    let own = request_manually(stage, as_bot);
+    let approve =
+        format!("strongroom approval approve {} --yes {as_bot}", approval_id(stage, &own));
+    is_refused(&approve, "maker_checker");
+    stage.run(&format!("strongroom transaction cancel {} {as_bot}", own.id));
+    show("blocked", "an initiator's approval of their own withdrawal");
+
+    let address = stage.demo.deposit_address("Hot ETH", "Harbor Trading");
+    let payment = json!({
+        "asset": ETHEREUM.native_asset(), "address": address, "amount_decimal": "1.5",
+        "sanctioned": true,
+    });
+    let deposit = stage.demo.control("fund", &payment);
+    let to_listed = format!(
+        "strongroom transaction create '1 ETH' --wallet 'Hot ETH' --client 'Harbor Trading' --to {} \
+         --external-id order-1042",
+        text(&deposit, "sanctioned_address")
+    );
+    is_refused(&to_listed, "destination_listed");
+    show("blocked", "a withdrawal to a sanctioned address");
+    assert_eq!(deposit["state"], "pending_screening");
+    show("held", "a deposit of 1.5 ETH from that address");
+}
+
+/// Replays the log, and verifies a receipt for each of these transactions without the server.
+fn audit(stage: &Stage<'_>, transactions: &[Value]) {
+    stage.run("strongroom-replay verify server/data/log.db --genesis $GENESIS");
+    stage.run("strongroom-replay compare server/data/log.db server/data/read.db");
+    show("verified", "every hash, signature, policy decision and balance in the log");
+    stage.empty_directory("receipts");
+    stage
+        .run("strongroom-replay policy server/data/log.db --genesis $GENESIS > receipts/witnesses");
+    for transaction in transactions {
+        let file = format!("receipts/{}.receipt", text(transaction, "external_id"));
+        stage
+            .run(&format!("strongroom api GET /receipts/{} > {file}", transaction["log_position"]));
+        stage.run(&format!("strongroom-replay receipt {file} --policy receipts/witnesses"));
+    }
+    show(
+        "verified",
+        &format!("{} withdrawal receipts, cosigned by the signers", transactions.len()),
+    );
 }
 
 /// Formats base units of a network's native asset, for example as `0.5 BTC`.
@@ -99,115 +150,56 @@ fn native_amount(network: Network, units: u128) -> String {
     format!("{} {}", number.trim_end_matches('0').trim_end_matches('.'), network.symbol())
 }
 
-/// Creates a key and a wallet, and makes a deposit and a withdrawal. Returns the withdrawal and its
-/// transfer's ID.
-fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payment, String) {
-    let desk = &strongroom.desk;
-    let destination = strongroom.outside_address(network);
-    desk.allow(&[(network, destination.clone())]);
-    let custody = desk.custody(network);
-    desk.label_wallet(&custody, &format!("Hot {}", network.symbol()));
-    desk.label_client(&custody, client);
-    let (deposited, amount, max_fee) = amounts(network);
-    strongroom.deposit(&custody, deposited);
-    let deposited = native_amount(network, deposited);
-    show("deposited", &format!("{deposited} for {client}, at {}", custody.address));
-
-    let payment = Payment { custody, destination, amount, max_fee };
-    let transaction = strongroom.withdraw(&payment)["transaction"].take();
-    let txid = text(&transaction, "txid");
-    assert!(strongroom.node_knows(network, &txid), "the node must know {txid}");
-    show_withdrawal(&native_amount(network, amount), &transaction);
-    (payment, text(&transaction, "id"))
-}
-
-/// Prints a confirmed withdrawal, with its value at the time of the request.
-fn show_withdrawal(amount: &str, transaction: &Value) {
-    let currency = text(transaction, "currency").to_uppercase();
-    let value = text(transaction, "value_decimal");
-    show("withdrew", &format!("{amount} ({value} {currency}), txid {}", text(transaction, "txid")));
-}
-
-/// Demonstrates two refusals: a withdrawal to an unknown address, and an approver's approval of
-/// their own request.
-fn show_refusals(strongroom: &Deployment, payment: &Payment) {
-    let desk = &strongroom.desk;
-    assert_eq!(refusal_to_stranger(strongroom, payment), "destination_allowlist");
-    show("blocked", "a withdrawal to an address that isn't on the allowlist");
-    let initiator = &desk.institution.approvers[0];
-    let client = desk.client(initiator);
-    let response = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(initiator, &text(&response, "approval_id"));
-    let refusal = refusal.expect_err("the initiator must not approve");
-    assert!(refusal.contains("maker_checker"), "{refusal}");
-    show("blocked", "an initiator's approval of their own withdrawal (maker-checker)");
-    let transfer = text(&response, "id");
-    client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
-}
-
-/// Requests the same withdrawal to an unknown address, and returns the error code.
-fn refusal_to_stranger(strongroom: &Deployment, payment: &Payment) -> String {
-    let desk = &strongroom.desk;
-    let destination = strongroom.stranger_address(payment.custody.network);
-    let request = desk.request(&Payment { destination, ..payment.clone() });
-    desk.initiator().post("/transactions", &request).refused().to_owned()
-}
-
-/// Withdraws a new token to the destination of an earlier withdrawal, and returns the transfer's
-/// ID. Each client of this omnibus wallet has a deposit address, and the house account pays for
-/// gas.
-fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
-    let desk = &strongroom.desk;
-    let token: Asset = "ethereum-dev/usdx".parse().expect("an asset");
-    let contract = strongroom.networks.ethereum.deploy(COIN);
-    desk.admit(token, &format!("erc20:{contract}"));
-    let network = earlier.custody.network;
-    let house = desk.house_custody(desk.key_of(Protocol::Dkls23Secp256k1), network);
-    desk.label_wallet(&house, "Hot tokens");
-    desk.label_client(&house, "Own funds");
-    strongroom.deposit(&house, amounts(network).0);
-    desk.keep_up(&house);
-    let custody = desk.in_token(&desk.neighbor(&house), token);
-    desk.label_client(&custody, "Example Exchange");
-    strongroom.deposit_token(&custody, &contract, 250_000_000);
-    show("deposited", &format!("250 USDX for Example Exchange, at {}", custody.address));
-    strongroom.collect(&house, token);
-    show("swept", "250 USDX to the omnibus address, after a gas top-up");
-    let payment = Payment { custody, amount: 100_000_000, ..earlier.clone() };
-    let transaction = strongroom.withdraw_token(&payment, token)["transaction"].take();
-    show_withdrawal("100 USDX", &transaction);
-    text(&transaction, "id")
-}
-
-/// Takes a deposit from another Lightning node, and pays an invoice of that node. Returns the
-/// transfer's ID.
-fn over_lightning(strongroom: &mut Deployment) -> String {
+/// Takes a deposit from another Lightning node, and pays an invoice of that node.
+fn over_lightning(strongroom: &mut Deployment) {
     println!("== A withdrawal over Lightning. The node pays only what a 2-of-3 MPC key has signed");
     let network = LightningNetwork::NETWORK;
     let custody = strongroom.lightning_custody();
     let desk = &strongroom.desk;
     let nodes = strongroom.networks.lightning();
     desk.label_wallet(&custody, "Lightning");
-    desk.label_client(&custody, "Harbour Exchange");
+    desk.label_client(&custody, "Kestrel Payments");
     desk.allow(&[(network, nodes.payee.id())]);
     let (deposited, amount, max_fee) = amounts(network);
-    strongroom.deposit(&custody, deposited);
-    show("deposited", &format!("{} for Harbour Exchange", native_amount(network, deposited)));
+    strongroom.send(&custody, deposited);
+    clear_deposit(strongroom, &custody);
+    desk.await_available(&custody.account, deposited);
+    show(
+        "deposited",
+        &format!(
+            "{} for Kestrel Payments, after a review of its unknown sender",
+            native_amount(network, deposited)
+        ),
+    );
 
     let payment = Payment { custody, destination: nodes.invoice(amount), amount, max_fee };
-    let transaction = strongroom.withdraw(&payment)["transaction"].take();
+    let id = text(&desk.initiator().post("/transactions", &desk.request(&payment)).ok(), "id");
+    desk.approve(&text(&desk.wait_for(&id, &["pending_approval"])["transaction"], "approval_id"));
+    let transaction = strongroom.settle(network, &id)["transaction"].take();
     assert_eq!(nodes.received(&payment.destination), amount, "the payee must have the money");
     let preimage = text(&transaction, "block_hash");
-    show("withdrew", &format!("{}, preimage {preimage}", native_amount(network, amount)));
+    show("paid", &format!("{}, preimage {preimage}", native_amount(network, amount)));
     try_lightning(strongroom, &payment.custody);
-    text(&transaction, "id")
+}
+
+/// A Lightning payment names no sender to compare with the sanctions list, so officers must clear it.
+fn clear_deposit(strongroom: &Deployment, custody: &Custody) {
+    let officer =
+        Client::new(&strongroom.desk.url, &strongroom.root.join("users/compliance.token"));
+    let path = format!("/deposits?wallet_id={}&state=pending_screening", custody.wallet);
+    let page = officer.wait(&path, TIMEOUT, |page| page["data"][0].is_object());
+    let (about, record) =
+        (json!({ "deposit": page["data"][0]["id"] }), Digest::sha256(b"expected"));
+    let subject = json!({ "screening": { "about": about, "check": "lists", "record": record } });
+    let proposal = officer.post("/approvals", &json!({ "subject": subject })).ok();
+    strongroom.desk.approve(&text(&proposal, "id"));
 }
 
 /// Prints the commands for another deposit.
 fn try_lightning(strongroom: &Deployment, custody: &Custody) {
     let token = strongroom.desk.institution.initiator.token_file.display();
     let payee = &strongroom.networks.lightning().payee;
-    show("try", "another deposit. This returns an invoice:");
+    show("try", "another deposit, for your review. This returns an invoice:");
     println!(
         "      curl {}/api/v1/wallets/{}/addresses -H \"Authorization: Bearer $(cat {token})\" \\\n        \
          -H \"Idempotency-Key: $(date +%s)\" -H 'Content-Type: application/json' \\\n        \
@@ -225,129 +217,4 @@ fn try_lightning(strongroom: &Deployment, custody: &Custody) {
         payee.certificate().display(),
         payee.macaroon().display()
     );
-}
-
-/// Replays the log, and verifies a receipt for each of these transfers without the server.
-fn audit(strongroom: &Deployment, transfers: &[String]) {
-    println!("== An offline audit with strongroom-replay");
-    let balances = strongroom.desk.initiator().get("/balances").ok();
-    for balance in balances.as_array().expect("a list") {
-        assert_eq!(balance["balanced"], true, "debits equal credits: {balance}");
-    }
-    let log = strongroom.log_file().display().to_string();
-    let read = strongroom.server.data.join("read.db").display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
-    for arguments in [vec!["verify", &log, "--genesis", genesis], vec!["compare", &log, &read]] {
-        let (code, output) = strongroom.desk.replay(&arguments);
-        assert_eq!(code, 0, "strongroom-replay {arguments:?}: {output}");
-    }
-    show("verified", "every hash, signature, policy decision and balance in the event log");
-    for transfer in transfers {
-        strongroom.receipt(transfer, "transfer.confirmed");
-    }
-    show("verified", &format!("{} withdrawal receipts, cosigned by the signers", transfers.len()));
-}
-
-fn prove_reserves(strongroom: &mut Deployment) {
-    println!("== A proof of reserves");
-    let (public, file) = strongroom.prove_reserves();
-    let facts = strongroom.attested_facts();
-    let deposits = facts.iter().filter(|fact| matches!(fact, AttestedFact::Deposit(_))).count();
-    let wallets = facts.iter().filter(|fact| matches!(fact, AttestedFact::Reserve { .. })).count();
-    assert!(deposits > 0 && wallets > 0, "the observer must have signed: {facts:?}");
-    show(
-        "attested",
-        &format!("{deposits} deposits and {wallets} wallet balances, by the observer"),
-    );
-    check_as_client(&public, &file);
-    strongroom.publish_reserves();
-    let page = strongroom.server.page("/proof-of-reserves");
-    show("published", &format!("{page}, which checks {}", file.display()));
-}
-
-/// Checks a client's file with the script in the published directory.
-fn check_as_client(public: &Path, file: &Path) {
-    let mut check = Command::new("python3");
-    check.arg(public.join("check.py")).arg(file).arg(public.join("epoch.receipt"));
-    let output = check.output().expect("python3 must be installed");
-    assert!(output.status.success(), "{output:?}");
-    show("verified", "that a client's balance is in the published total, with check.py");
-}
-
-/// Demonstrates what a sanctions list blocks. The compliance server runs until the returned handle
-/// is dropped.
-fn screen_sanctions(strongroom: &Deployment, payment: &Payment, port: u16) -> ComplianceServer {
-    println!("== Sanctions screening");
-    let from = 9;
-    let listed = strongroom.networks.ethereum.account(from).to_string();
-    let server = ComplianceServer::start_at(port, strongroom, "529900T8BM49AURSDO55", &listed);
-    let desk = &strongroom.desk;
-    let to_listed = Payment { destination: listed.clone(), ..payment.clone() };
-    let refused = desk.initiator().post("/transactions", &desk.request(&to_listed));
-    assert_eq!(refused.refused(), "destination_listed");
-    show("blocked", &format!("a withdrawal to the listed address {listed}"));
-    strongroom.held_deposit(&payment.custody, from);
-    show("held", "a deposit from it, until compliance officers decide");
-    server
-}
-
-fn show_next_steps(
-    strongroom: &Deployment,
-    root: &Path,
-    newcomers: &Newcomers,
-    officer_link: &str,
-    officer_secret: &str,
-) {
-    println!("\nTry next. Each link works until you have created a passkey with it.");
-    println!("   Approve the pending withdrawal  {}", newcomers.approver);
-    println!("   Review the held deposit         {officer_link}");
-    let custody_link = strongroom.server.page(&format!("/enroll#{officer_secret}"));
-    println!("     and that user's other pages   {custody_link}");
-    println!("   Look around, read-only          {}", newcomers.viewer);
-    println!("   Use the CLI                     {}", configure_cli(&strongroom.desk).1);
-    println!("   List withdrawals through the API:");
-    let token = root.join("users/auditor.token");
-    let url = strongroom.server.url();
-    println!(
-        "      curl -H \"Authorization: Bearer $(cat {})\" {url}/api/v1/transactions",
-        token.display()
-    );
-    if !is_installed() {
-        println!("   Add destinations and wallets:");
-        println!("      make setup-approval-workflows create-test-wallets");
-    }
-}
-
-/// Plays the other approvers and the miners while the user explores, until SIGINT or SIGTERM.
-fn attend_until_signal(strongroom: &Deployment, is_background: bool) {
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let (mut interrupt, mut terminate) = runtime.block_on(async {
-        let signals = |kind| signal(kind).expect("signals");
-        (signals(SignalKind::interrupt()), signals(SignalKind::terminate()))
-    });
-    if is_background {
-        println!("\nStop everything with: make stop");
-        lifecycle::release_caller();
-    } else {
-        println!("\nStop everything with Ctrl-C.");
-    }
-    let mut last_problem = None;
-    loop {
-        let is_over = runtime.block_on(async {
-            tokio::select! {
-                _ = interrupt.recv() => true,
-                _ = terminate.recv() => true,
-                () = tokio::time::sleep(Duration::from_secs(1)) => false,
-            }
-        });
-        if is_over {
-            return;
-        }
-        if let Err(problem) = strongroom.attend().map_err(|error| error.to_string())
-            && last_problem.as_ref() != Some(&problem)
-        {
-            eprintln!("{problem}");
-            last_problem = Some(problem);
-        }
-    }
 }

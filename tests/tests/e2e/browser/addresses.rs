@@ -1,4 +1,4 @@
-//! The three URLs that the quick start prints at the end, for a user who has only its links.
+//! The console on three addresses: the main one, a section's own, and the compliance server's.
 
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
@@ -8,7 +8,7 @@ use super::NETWORK;
 
 #[test]
 #[ignore = "slow"]
-fn the_quick_starts_links_open_all_three_addresses() {
+fn invitation_links_open_all_three_addresses() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let taken_port = strongroom.server.port;
     let security = strongroom.serve_security_at(port_or_another(taken_port));

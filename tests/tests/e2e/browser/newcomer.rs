@@ -1,27 +1,13 @@
-//! Users who have only the quick start's links. One approves a withdrawal in a hurry, with an
+//! Users who have only their invitation links. One approves a withdrawal in a hurry, with an
 //! expiring session, two tabs and the back button.
 
-use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
 const APPROVE: &str = "form.vote[data-vote='approve'] button";
-
-fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
-    let desk = &strongroom.desk;
-    let newcomer = desk.client(&desk.institution.approvers[2]);
-    let order = json!({ "scope": "everything", "reason": "a trial" });
-    let freeze = text(&desk.security_officer().post("/freezes", &order).ok(), "freeze");
-    newcomer
-        .post("/approvals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
-        .ok();
-    strongroom.attend().unwrap();
-    assert_eq!(newcomer.get("/approvals?state=pending&kind=unfreeze").ok()["data"], json!([]));
-}
 
 #[test]
 #[ignore = "slow"]
@@ -47,7 +33,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.goto(&strongroom.server.page(&page));
     browser.await_text("#hint", "Others must approve your new approval key first.");
     browser.await_text("section[aria-labelledby='named']", "Tomás Rey");
-    strongroom.attend().unwrap();
+    strongroom.desk.approve_keys().unwrap();
 
     // The session ends while the page is open.
     browser.goto(&strongroom.server.page(&page));
@@ -89,13 +75,8 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     let open = format!("return document.querySelectorAll(\"{APPROVE}:not([disabled])\").length");
     assert_eq!(browser.look(&open), 0, "it can't be sent again");
 
-    strongroom.desk.wait_for(&newcomers.transfer, &["broadcast"]);
-    for _ in 0..CONFIRMED_DEPTH {
-        strongroom.attend().unwrap();
-    }
-    let paid = strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
+    let paid = strongroom.settle(NETWORK, &newcomers.transfer);
     assert_eq!(paid["approval"]["votes"].as_array().unwrap().len(), 2, "{paid}");
-    others_agree_to_the_newcomers_proposal(&strongroom);
     // The server refused the request without a session, and the second vote.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);
     looks_around(&strongroom, &newcomers.viewer);

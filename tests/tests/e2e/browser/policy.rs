@@ -4,7 +4,10 @@
 use serde_json::json;
 use strongroom_console::format::network_name;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{Deployment, Integration, Networks};
+use strongroom_sandbox::deployment::{
+    Deployment,
+    demo::{Demo, DemoOptions},
+};
 use strongroom_sandbox::journey::{TIMEOUT, unowned_address};
 
 use super::{NETWORK, every_page::examine};
@@ -33,25 +36,27 @@ fn save_rule(browser: &Browser, summary: &str) {
 #[test]
 #[ignore = "slow"]
 fn a_limit_and_an_address_are_added_and_the_address_is_paid() {
-    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let integration = Integration::start(&strongroom, None, |_| ());
+    let root = tempfile::tempdir().unwrap();
+    let demo = Demo::start(root.path(), &DemoOptions::default());
+    let strongroom = &demo.deployment;
     let desk = &strongroom.desk;
+    // With this version, the history needs a second page.
+    desk.allow(&[(NETWORK, unowned_address(NETWORK))]);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    browser.accept_invitation(&strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
+    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
 
-    draft_a_limit_and_an_address(&strongroom, &browser);
-    submit_after_another_change(&strongroom, &browser);
-    pay_the_address(&strongroom, &browser);
-    saving_a_rule_unchanged_changes_nothing(&strongroom, &browser);
-    draft_a_token_and_a_network(&strongroom, &browser);
+    draft_a_limit_and_an_address(strongroom, &browser);
+    submit_after_another_change(strongroom, &browser);
+    pay_the_address(strongroom, &browser);
+    saving_a_rule_unchanged_changes_nothing(strongroom, &browser);
+    draft_a_token_and_a_network(strongroom, &browser);
 
     browser.forget_cookies();
-    browser.accept_invitation(&strongroom, &desk.invite(&desk.institution.officer.id), "olga");
-    backtest_and_tighten(&strongroom, &browser);
+    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.officer.id), "olga");
+    backtest_and_tighten(strongroom, &browser);
     browser.close(&[]);
-    drop(integration);
-    strongroom.audit_and_stop();
+    demo.into_deployment().audit_and_stop();
 }
 
 fn draft_a_limit_and_an_address(strongroom: &Deployment, browser: &Browser) {
@@ -147,8 +152,8 @@ fn pay_the_address(strongroom: &Deployment, browser: &Browser) {
 }
 
 fn saving_a_rule_unchanged_changes_nothing(strongroom: &Deployment, browser: &Browser) {
-    let tiers = format!("amounts-{NETWORK}");
-    for rule in ["sundays", "observed", &tiers] {
+    let tiers = "eth-approvals";
+    for rule in ["sundays", "independent-observer", tiers] {
         browser.goto(&strongroom.server.page("/policy"));
         browser.click_on(&format!("Edit {rule}"));
         browser.await_text("#editor", "Edit rule");
@@ -158,16 +163,16 @@ fn saving_a_rule_unchanged_changes_nothing(strongroom: &Deployment, browser: &Br
     }
     browser.goto(&strongroom.server.page(&format!("/policy/edit?edit=rule:{tiers}")));
     browser.click_on("Add tier");
-    browser.fill("Tier 2, up to", "12.5");
-    browser.fill("Tier 2 approvals", "2");
+    browser.fill("Tier 3, up to", "112.5");
+    browser.fill("Tier 3 approvals", "2");
     browser.click_on("More conditions");
-    browser.click_on("Exchange ETH");
-    browser.fill("Initiator", "approver-2");
-    browser.await_text("#rule-preview", "Initiated by approver-2");
+    browser.click_on("Hot ETH");
+    browser.fill("Initiator", "Approval bot 2");
+    browser.await_text("#rule-preview", "Initiated by Approval bot 2");
     inspect(browser, "/policy/edit-tiers");
     browser.click_on("Save to draft");
-    let rule = browser.await_text("#changes ins", "Up to 12.5 ETH: 2 of approvers");
-    assert!(rule.contains("Wallet Exchange ETH") && rule.contains("approver-2"), "{rule}");
+    let rule = browser.await_text("#changes ins", "Up to 112.5 ETH: 2 of approvers");
+    assert!(rule.contains("Wallet Hot ETH") && rule.contains("Approval bot 2"), "{rule}");
     browser.click_on("Discard draft");
     browser.await_path("/policy");
 }

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use strongroom_sandbox::hosts::Hosts;
-use strongroom_sandbox::patroni::{NODES, Patroni, wait_for};
+use strongroom_sandbox::patience::wait_for;
+use strongroom_sandbox::patroni::{NODES, Patroni};
 use strongroom_sandbox::soak::ServerPair;
 
 use super::WRITES_BEFORE_FAULT;

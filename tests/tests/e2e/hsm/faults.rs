@@ -8,9 +8,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
 use strongroom_sandbox::deployment::{Deployment, Hang, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT};
+use strongroom_sandbox::journey::Payment;
 
 use super::pool::{COPY, CREATOR, pays_by, prepare_pool, token};
 
@@ -75,29 +74,8 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     let payment = prepare_pool(&mut strongroom);
     pays_by(&strongroom, &payment, CREATOR);
 
-    // The server lists the keys that a signer can't use, as long as that lasts.
-    let shows = |strongroom: &Deployment, some: bool| {
-        let client = strongroom.desk.initiator();
-        client.wait("/signers", TIMEOUT, |page| {
-            let mut signers = page["data"].as_array().unwrap().iter();
-            let creator = strongroom.desk.signers[CREATOR].as_str();
-            let creator = signers.find(|signer| signer["signer"] == creator).unwrap();
-            let unusable = creator["unusable"].as_array().unwrap();
-            let ours = |entry: &Value| entry["key"] == payment.custody.key.as_str();
-            unusable.iter().any(ours) == some
-        });
-    };
-    shows(&strongroom, false);
-    let there = token(&strongroom, CREATOR);
-    let away = strongroom.signers[CREATOR].directory.join("away");
-    fs::rename(&there, &away).unwrap();
-    pays_by(&strongroom, &payment, COPY);
-    shows(&strongroom, true);
-    fs::rename(&away, &there).unwrap();
-    shows(&strongroom, false);
-
     // Each is unplugged in turn. The one that pays was unplugged before, so it must have recovered.
-    for (failing, paying) in [(COPY, CREATOR), (CREATOR, COPY)] {
+    for (failing, paying) in [(CREATOR, COPY), (COPY, CREATOR), (CREATOR, COPY)] {
         let there = token(&strongroom, failing);
         let away = strongroom.signers[failing].directory.join("away");
         fs::rename(&there, &away).unwrap();

@@ -4,13 +4,10 @@
 
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_domain::Network;
-use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
-use strongroom_sandbox::{
-    deployment::{Deployment, replicate},
-    reasons::mentions,
-};
+use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::journey::{Payment, amounts, text};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -33,25 +30,7 @@ pub(super) fn give_twin(strongroom: &mut Deployment) {
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for
 /// it.
 pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
-    let desk = &strongroom.desk;
-    let client = desk.initiator();
-    let participants = [&desk.signers[CREATOR], &desk.signers[COPY]];
-    let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
-    let response = client.post("/keys", &request).ok();
-    desk.approve(&text(&response, "proposal"));
-    let path = format!("/keys/{}", text(&response, "key"));
-    // The creator has confirmed. The other signer reports what its operator must do, and the
-    // ceremony waits.
-    client.wait(&path, TIMEOUT, |key| {
-        let waiting = &key["state_reason"];
-        mentions(waiting, "copy it from the HSM")
-            && waiting["params"]["signer"] == participants[1].as_str()
-    });
-    replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));
-    client.wait(&path, TIMEOUT, |key| {
-        assert!(key["state"] != "failed", "the ceremony failed: {key}");
-        key["state"] == "active" && key["proof"] != "awaited"
-    })
+    strongroom.desk.pool_key(protocol, [CREATOR, COPY].map(|signer| &strongroom.signers[signer]))
 }
 
 /// Sets up the pool and a funded wallet, and returns a small withdrawal from it.

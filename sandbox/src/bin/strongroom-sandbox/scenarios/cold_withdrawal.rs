@@ -1,0 +1,135 @@
+//! A hot wallet's excess goes to cold storage, and air-gapped signers refill it.
+
+use std::thread;
+
+use serde_json::Value;
+use strongroom_domain::Amount;
+use strongroom_sandbox::deployment::demo::{BITCOIN, COLD_WALLET};
+use strongroom_sandbox::journey::text;
+use strongroom_sandbox::patience::{wait_for, wait_until};
+
+use crate::stage::{Order, Stage, Transaction, print_output};
+
+const HOT_WALLET: &str = "Hot BTC";
+/// What the withdrawal leaves in the hot wallet, in satoshis. Less than 1 BTC triggers a refill.
+const REMAINDER: u128 = 50_000_000;
+/// The directory that stands in for a USB drive.
+const MEDIUM: &str = "usb";
+
+pub(super) fn play(stage: &Stage<'_>) -> String {
+    stage.step("The hot wallet keeps 1 to 8 BTC. The rest is in a 2-of-3 multisig wallet");
+    stage.run("strongroom wallet list");
+    if balance(stage, HOT_WALLET) >= 2 * REMAINDER && open(stage, COLD_WALLET).is_empty() {
+        drain_hot_wallet(stage);
+    }
+
+    stage.step("The server requests a refill from cold storage");
+    wait_until("the refill", || !open(stage, COLD_WALLET).is_empty());
+    let refill = Transaction::from(&open(stage, COLD_WALLET)[0]);
+    stage.note(
+        "The two approval bots approve it. Its keys are offline, so it waits for custodians.",
+    );
+    let path = format!("/transactions/{}", refill.id);
+    let is_signed = wait_for("the refill's transaction", || {
+        let work = stage.api.get("/offline-sessions/work").ok();
+        let mut items = work["items"].as_array().expect("a list").iter();
+        let is_ready = items.any(|item| item["subject"] == *refill.id && item["state"] == "ready");
+        // An interrupted run may have signed it.
+        let is_signed = stage.api.get(&path).ok()["txid"].is_string();
+        (is_ready || is_signed).then_some(is_signed)
+    });
+    if !is_signed {
+        hold_offline_sessions(stage);
+    }
+    stage.demo.hold_offline_sessions_until(&path, |row| row["txid"].is_string());
+    stage.follow(&refill, |row| row["state"] == "confirmed");
+    stage.run(&format!("strongroom transaction show {}", refill.name));
+    let is_refilled = balance(stage, HOT_WALLET) >= 2 * REMAINDER;
+    stage.check(
+        is_refilled,
+        "The cold wallet's payment is confirmed, and the hot wallet is refilled.",
+    );
+    let books = stage.api.get("/balances").ok();
+    let mut books = books.as_array().expect("a list").iter();
+    let bitcoin = books.find(|row| row["asset"] == *BITCOIN.native_asset().to_string());
+    let cold = &bitcoin.expect("a balance")["cold"];
+    let [debits, credits] =
+        ["debits", "credits"].map(|side| text(cold, side).parse::<u128>().expect("an amount"));
+    stage.check(
+        debits - credits == balance(stage, COLD_WALLET),
+        "The ledger's total in cold storage agrees.",
+    );
+    format!("/withdrawals/{}", refill.id)
+}
+
+fn drain_hot_wallet(stage: &Stage<'_>) {
+    let order = Order { amount: "", wallet: HOT_WALLET, client: "Aurora Capital" };
+    let before = balance(stage, COLD_WALLET);
+    stage.deposit(order, "8 BTC");
+    wait_until("the transfer to cold storage", || {
+        balance(stage, COLD_WALLET) > before && open(stage, HOT_WALLET).is_empty()
+    });
+    stage.run(&format!("strongroom transaction list --wallet {HOT_WALLET:?} --limit 2"));
+    stage.check(true, "The excess has moved to cold storage by itself.");
+
+    stage.step("A large withdrawal nearly empties the hot wallet");
+    let satoshis =
+        balance(stage, HOT_WALLET).saturating_sub(REMAINDER).next_multiple_of(10_000_000);
+    let number = Amount::new(satoshis).with_decimals(BITCOIN.decimals());
+    let amount = format!("{} BTC", number.trim_end_matches('0').trim_end_matches('.'));
+    stage.pay(Order { amount: &amount, ..order });
+}
+
+fn hold_offline_sessions(stage: &Stage<'_>) {
+    stage.step("1. Copy the log to a USB drive");
+    stage.empty_directory(MEDIUM);
+    let exported = stage.run(&format!("strongroom signer airgap export --out {MEDIUM}"));
+    let mut due = stage.demo.vaults.iter().filter(|vault| exported.contains(&vault.name));
+    let (Some(first), Some(second)) = (due.next(), due.next()) else { return };
+
+    stage.step("2. At each of two sites, two custodians unlock the signer, which verifies the log");
+    let isolation = if first.is_simulated {
+        stage.note("This host has no network namespaces, so the air gap is only SIMULATED.");
+        stage.note("The log records that, and refuses such a signer for real funds.");
+        ""
+    } else {
+        stage.note("The signer refuses to run on a network, so `unshare` takes it away.");
+        "unshare -rn "
+    };
+    let (binaries, medium) = (&stage.demo.desk.binaries, &stage.demo.root.join(MEDIUM));
+    thread::scope(|scope| {
+        let sessions =
+            [first, second].map(|vault| (vault, scope.spawn(|| vault.sign(binaries, medium))));
+        for (vault, session) in sessions {
+            let data = format!("{}/data", vault.name);
+            println!(
+                "$ {isolation}strongroom-signer airgap sign --data {data} --in {MEDIUM} --out {MEDIUM}"
+            );
+            let transcript =
+                session.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            if vault.name == first.name {
+                print_output(&transcript.replace(&format!("{}/", stage.demo.root.display()), ""));
+            } else {
+                print_output("(the same dialog)");
+            }
+        }
+    });
+
+    stage.step("3. Import the signatures");
+    stage.run(&format!("strongroom signer airgap import {MEDIUM}"));
+}
+
+/// Returns a wallet's balance, in satoshis.
+fn balance(stage: &Stage<'_>, wallet: &str) -> u128 {
+    let path = format!("/wallets/{}/balances", text(&stage.demo.wallet(wallet), "id"));
+    text(&stage.api.get(&path).ok()["data"][0], "amount").parse().expect("an amount")
+}
+
+/// Returns a wallet's rebalances that are in progress.
+fn open(stage: &Stage<'_>, wallet: &str) -> Vec<Value> {
+    let states = ["pending_approval", "approved", "signing", "signed", "broadcast"];
+    let id = text(&stage.demo.wallet(wallet), "id");
+    let mut rows = stage.api.list(&format!("/transactions?wallet_id={id}&type=rebalance"));
+    rows.retain(|row| states.iter().any(|state| row["state"] == *state));
+    rows
+}

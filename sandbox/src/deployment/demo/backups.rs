@@ -1,0 +1,63 @@
+//! Backs up the demo's MPC key shares, and holds a recovery drill for each backup.
+
+use std::fs::{self, File};
+
+use super::DemoDesk;
+use crate::deployment::{binaries::run, write_private};
+use crate::journey::text;
+use crate::patience::wait_until;
+
+impl DemoDesk {
+    /// Backs up each share of an active key that has no backup. The shards go to `shards` in the
+    /// deployment's directory.
+    pub fn back_up_shares(&self) {
+        for key in self.desk.initiator().list("/keys?state=active") {
+            let participants = key["participants"].as_array().expect("a list");
+            let missing = key["not_backed_up"].as_array().expect("a list");
+            for (signer, holders) in participants.iter().zip(&self.shard_holders) {
+                if let Some(name) = self.signer_name(signer).filter(|_| missing.contains(signer)) {
+                    self.back_up_share(&text(&key, "key"), name, holders);
+                }
+            }
+        }
+    }
+
+    fn back_up_share(&self, key: &str, signer: &str, holders: &[String]) {
+        let (home, api) = (self.root.join(signer), self.desk.initiator());
+        let shards = self.root.join("shards").join(key).join(signer);
+        // This destroys the shards of an earlier epoch.
+        drop(fs::remove_dir_all(&shards));
+        fs::create_dir_all(&shards).expect("a directory");
+        let command = |verb: &str| {
+            // The command reads the key from the signer's copy of the log, which has two lines for
+            // each entry.
+            let entries = self.desk.auditor().get("/log/head").ok()["position"].as_u64();
+            wait_until(&format!("{signer} to catch up"), || {
+                let copy = fs::read_to_string(home.join("data/log.jsonl")).unwrap_or_default();
+                Some(copy.lines().count() as u64 / 2) >= entries
+            });
+            let mut command = self.desk.binaries.signer();
+            command.args(["share", verb, "--key", key, "--out"]).arg(shards.join(verb));
+            command.arg("--config").arg(home.join("signer.toml"));
+            command.env("SOFTHSM2_CONF", home.join("softhsm2.conf"));
+            command
+        };
+        let record = |verb: &str| {
+            let confirmation = fs::read(shards.join(verb)).expect("a confirmation");
+            let body = serde_json::from_slice(&confirmation).expect("JSON");
+            api.post(&format!("/keys/{key}/{verb}s"), &body).ok();
+        };
+        let options = ["--officers", &holders.join(","), "--threshold", "2", "--to-files"];
+        run(command("backup").args(options).arg(&shards));
+        record("backup");
+
+        let read = |name| fs::read_to_string(shards.join(name)).expect("a shard");
+        let typed = shards.join("typed");
+        write_private(&typed, ["shard-1.txt", "shard-2.txt"].map(read).concat());
+        let input = File::open(&typed).expect("a file");
+        fs::remove_file(typed).expect("a file");
+        let drill = command("drill").stdin(input).output().expect("a command");
+        assert!(drill.status.success(), "{}", String::from_utf8_lossy(&drill.stderr));
+        record("drill");
+    }
+}

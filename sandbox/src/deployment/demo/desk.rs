@@ -1,0 +1,157 @@
+//! Acts as the demo's staff, through the API, the CLI and the sandbox's routes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+
+use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN};
+use crate::deployment::{AirGappedHost, Client, Deployment, Desk, SignerProcess, binaries::run};
+use crate::journey::{TIMEOUT, text};
+
+const FILE: &str = "demo.json";
+
+/// A [`Desk`] that also knows the demo's names and its air-gapped signers. It owns no processes, so
+/// that scenarios can run in a process of their own.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DemoDesk {
+    /// Acts as the users. The first two approvers are the bots, and the third is the visitor.
+    pub desk: Desk,
+    /// The deployment's directory.
+    pub root: PathBuf,
+    /// The origin of the console and the API.
+    pub origin: String,
+    /// The origin of the compliance server's console.
+    pub compliance_origin: String,
+    /// The cold wallet's signers.
+    pub vaults: Vec<AirGappedHost>,
+    /// Whether auto-approvers approve withdrawals, instead of the bots.
+    pub has_auto_approvers: bool,
+    /// For each of a key's three shares, the IDs of the users who hold its backup shards.
+    pub(super) shard_holders: [[String; 3]; 3],
+}
+
+impl DemoDesk {
+    /// Writes the users' CLI configurations, with which both security officers can halt at once.
+    pub(super) fn new(
+        deployment: &Deployment,
+        options: &DemoOptions,
+        vaults: Vec<AirGappedHost>,
+        shard_holders: [[String; 3]; 3],
+    ) -> Self {
+        let Deployment { desk, root, signers, .. } = deployment;
+        desk.institution.write_cli_configs(&desk.url);
+        for config in ["users/officer.toml", "users/alice.toml"] {
+            let mut setup = desk.binaries.cli();
+            setup.args(["halt", "setup", "--config"]).arg(root.join(config));
+            run(setup.args(signers.iter().map(SignerProcess::enrollment_file)));
+        }
+        Self {
+            desk: desk.clone(),
+            root: root.clone(),
+            origin: options.origin.clone(),
+            compliance_origin: format!("http://localhost:{}", options.compliance_address.port()),
+            vaults,
+            has_auto_approvers: options.orders.is_some(),
+            shard_holders,
+        }
+    }
+
+    pub(super) fn save(&self) {
+        fs::write(self.root.join(FILE), json!(self).to_string()).expect("a file");
+    }
+
+    /// Loads the desk of a running demo. The error is one line that tells the user what to do.
+    pub fn open(root: &Path) -> anyhow::Result<Self> {
+        Desk::open(root)?;
+        let saved = fs::read(root.join(FILE)).ok();
+        (saved.and_then(|json| serde_json::from_slice(&json).ok()))
+            .context("The sandbox is still starting: try again when it has printed its links.")
+    }
+
+    /// Adds the cold wallet, and backs up the key shares. Needs the sandbox's routes.
+    pub fn complete(&self) {
+        self.add_cold_wallet();
+        self.back_up_shares();
+    }
+
+    /// Calls the sandbox's route `/sandbox/NAME`, and returns its response.
+    pub fn control(&self, name: &str, body: &Value) -> Value {
+        let client = Client::new(&self.origin, &self.root.join("mirror/api.token"));
+        client.post_outside(&format!("/sandbox/{name}"), body).ok()
+    }
+
+    /// Pays an amount such as `0.5 BTC` from the faucet, and waits until it is credited.
+    pub fn fund(&self, address: &str, amount: &str) {
+        let (number, symbol) = amount.split_once(' ').expect("an amount with its unit");
+        let network = NETWORKS.into_iter().find(|network| network.symbol() == symbol);
+        let asset = network.map_or(TOKEN.to_owned(), |network| network.native_asset().to_string());
+        self.control(
+            "fund",
+            &json!({ "asset": asset, "address": address, "amount_decimal": number }),
+        );
+    }
+
+    /// Returns the wallet with this label, or its latest successor.
+    pub fn wallet(&self, label: &str) -> Value {
+        let mut wallet = self.labeled("/wallets", label);
+        while let Some(successor) = wallet["successor_id"].as_str() {
+            wallet = self.desk.initiator().get(&format!("/wallets/{successor}")).ok();
+        }
+        wallet
+    }
+
+    /// Returns the ID of the client with this label.
+    pub fn client(&self, label: &str) -> String {
+        text(&self.labeled("/clients", label), "id")
+    }
+
+    fn labeled(&self, path: &str, label: &str) -> Value {
+        let found = self.desk.initiator().list(path).into_iter().find(|row| row["label"] == label);
+        found.unwrap_or_else(|| {
+            panic!("{label} was renamed: rename it back, or restart the sandbox")
+        })
+    }
+
+    /// Returns the name of one of the demo's connected signers, given its ID.
+    pub fn signer_name(&self, id: &Value) -> Option<&'static str> {
+        self.desk.signers.iter().zip(SIGNERS).find(|(own, _)| id == *own).map(|(_, name)| name)
+    }
+
+    /// Returns a client's deposit address in a wallet, and creates it if necessary.
+    pub fn deposit_address(&self, wallet: &str, client: &str) -> String {
+        let (api, wallet, client) =
+            (self.desk.initiator(), self.wallet(wallet), self.client(client));
+        let id = text(&wallet, "id");
+        let existing = api.list(&format!("/addresses?wallet_id={id}&client_id={client}")).pop();
+        let address = existing.unwrap_or_else(|| {
+            let network: Network = text(&wallet, "network").parse().expect("a network");
+            let asset = network.native_asset();
+            let open =
+                || api.post("/accounts", &json!({ "client_id": client, "asset": asset })).ok();
+            let accounts = api.list(&format!("/accounts?client_id={client}&asset={asset}"));
+            let account = accounts.into_iter().next().unwrap_or_else(open);
+            api.post(&format!("/wallets/{id}/addresses"), &json!({ "account_id": account["id"] }))
+                .ok()
+        });
+        text(&address, "address")
+    }
+
+    /// Holds the offline signing sessions that are due, until `is_done` accepts the object at `path`.
+    pub fn hold_offline_sessions_until(
+        &self,
+        path: &str,
+        is_done: impl Fn(&Value) -> bool,
+    ) -> Value {
+        self.desk.initiator().wait(path, 2 * TIMEOUT, |object| {
+            if !is_done(object) {
+                let medium = tempfile::tempdir().expect("a directory");
+                self.desk.hold_offline_sessions(&self.vaults, medium.path());
+            }
+            is_done(object)
+        })
+    }
+}

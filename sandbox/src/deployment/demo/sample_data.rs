@@ -1,0 +1,148 @@
+//! The demo's wallets, clients and deposits.
+
+use std::fs;
+use std::panic::catch_unwind;
+use std::thread;
+
+use serde_json::{Value, json};
+use strongroom_domain::{Network, key::Protocol, wallet::Tier};
+
+use super::{BITCOIN, DemoDesk, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined};
+use crate::deployment::{Deployment, Desk, concurrently};
+use crate::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
+use crate::patience::wait_until;
+
+/// The label of the multisig wallet on air-gapped signers.
+pub const COLD_WALLET: &str = "Cold BTC";
+/// The label of the wallet whose key is in a pool of two HSMs.
+pub const HSM_WALLET: &str = "Hot ETH (HSM)";
+
+/// The client that has the institution's own funds.
+const HOUSE: &str = "Halden Treasury";
+const CLIENTS: [&str; 4] =
+    ["Aurora Capital", "Nordlys Pension", "Harbor Trading", "Müller & Söhne"];
+
+/// One BTC or LTC, and one ETH, in base units.
+const COIN: u128 = 100_000_000;
+const ETH: u128 = 1_000_000_000_000_000_000;
+
+/// The deposits of native assets. The house comes first, because a wallet's first address on
+/// Ethereum is its omnibus address.
+const DEPOSITS: [(Network, &str, &str, u128); 8] = [
+    (BITCOIN, "Hot BTC", HOUSE, COIN / 2),
+    (LITECOIN, "Hot LTC", HOUSE, 5 * COIN),
+    (ETHEREUM, "Hot ETH", HOUSE, 20 * ETH),
+    (BITCOIN, "Hot BTC", "Aurora Capital", 3 * COIN),
+    (LITECOIN, "Hot LTC", "Aurora Capital", 25 * COIN),
+    (LITECOIN, "Hot LTC", "Nordlys Pension", 8 * COIN),
+    (ETHEREUM, "Hot ETH", "Harbor Trading", 4 * ETH),
+    (ETHEREUM, HSM_WALLET, "Müller & Söhne", 60 * ETH),
+];
+const TOKEN_DEPOSIT: u128 = 125_000_000_000;
+
+/// Creates the hot wallets and the clients, puts all of `policy` in force, and returns once the
+/// deposits are credited.
+pub(super) fn add(deployment: &Deployment, demo: &DemoDesk, policy: &str, token_contract: &str) {
+    let Deployment { desk, networks, signers, .. } = deployment;
+    let api = desk.initiator();
+    api.post("/clients", &json!({ "external_id": "treasury", "label": HOUSE, "kind": "house" }))
+        .ok();
+    for (number, client) in (1041..).zip(CLIENTS) {
+        api.post("/clients", &json!({ "external_id": format!("crm-{number}"), "label": client }))
+            .ok();
+    }
+    let [btc_fees, _, eth_fees] = NETWORKS.map(|network| {
+        let account = json!({
+            "client_id": demo.client(HOUSE), "kind": "house", "asset": network.native_asset(),
+            "label": format!("{} fees", network.symbol()),
+        });
+        text(&api.post("/accounts", &account).ok(), "id")
+    });
+    let policy = policy
+        .replace(
+            "{approvers}",
+            if demo.has_auto_approvers { "auto-approvers" } else { "approvers" },
+        )
+        .replace("{token_contract}", token_contract)
+        .replace("{btc_fee_account}", &btc_fees)
+        .replace("{eth_fee_account}", &eth_fees);
+    let file = deployment.server.directory.join("policy.toml");
+    fs::write(&file, policy).expect("a file");
+    desk.run_and_approve(&["policy", "propose", &file.display().to_string()]);
+    api.wait("/policy", TIMEOUT, |policy| policy["version"] == 2);
+
+    thread::scope(|scope| {
+        let pool = [&signers[2], &signers[3]];
+        let hsm_key = scope.spawn(move || desk.pool_key(Protocol::Pkcs11Secp256k1.name(), pool));
+        let keys = concurrently(NETWORKS, |network| {
+            let is_evm = network == ETHEREUM;
+            desk.key_of(if is_evm { Protocol::Dkls23Secp256k1 } else { Protocol::FrostSecp256k1Tr })
+        });
+        for (network, key) in NETWORKS.into_iter().zip(keys) {
+            create_wallet(desk, &format!("Hot {}", network.symbol()), network, Tier::Hot, &key);
+        }
+        create_wallet(desk, HSM_WALLET, ETHEREUM, Tier::Hot, &text(&joined(hsm_key), "key"));
+    });
+
+    for (network, wallet, client, amount) in DEPOSITS {
+        let address = demo.deposit_address(wallet, client);
+        if network == ETHEREUM {
+            networks.ethereum.fund(&address, amount);
+        } else {
+            networks.utxo(network).fund(&address, amount.try_into().expect("a small amount"));
+        }
+    }
+    api.post("/accounts", &json!({ "client_id": demo.client("Harbor Trading"), "asset": TOKEN }))
+        .ok();
+    let address = demo.deposit_address("Hot ETH", "Harbor Trading");
+    networks.ethereum.pay_token(token_contract, &address, TOKEN_DEPOSIT);
+    for network in NETWORKS {
+        networks.mine(network, CONFIRMED_DEPTH);
+    }
+    api.wait("/deposits?state=credited", TIMEOUT, |page| page["data"][DEPOSITS.len()].is_object());
+}
+
+fn create_wallet(desk: &Desk, label: &str, network: Network, tier: Tier, key: &str) -> String {
+    let wallet = json!({ "label": label, "network": network, "tier": tier, "key_id": key });
+    text(&desk.initiator().post("/wallets", &wallet).ok(), "id")
+}
+
+impl DemoDesk {
+    /// Creates and funds the cold wallet, which then takes the hot Bitcoin wallet's excess.
+    pub(super) fn add_cold_wallet(&self) {
+        let desk = &self.desk;
+        let hot = self.wallet("Hot BTC")["id"].take();
+        let participants: Vec<_> = self.vaults.iter().map(|vault| &vault.id).collect();
+        let request = json!({
+            "protocol": Protocol::MultisigP2wsh.name(), "threshold": 2, "participants": participants,
+        });
+        let key = text(&desk.post_and_approve("/keys", &request), "key");
+        self.hold_offline_sessions_until(&format!("/keys/{key}"), |key: &Value| {
+            assert!(key["state"] != "failed", "the ceremony failed: {key}");
+            key["state"] == "active" && key["proof"] != "awaited"
+        });
+        let cold = create_wallet(desk, COLD_WALLET, BITCOIN, Tier::Cold, &key);
+        // Rebalancing pays to the house's address.
+        self.deposit_address(COLD_WALLET, HOUSE);
+        self.fund(&self.deposit_address(COLD_WALLET, "Nordlys Pension"), "45 BTC");
+
+        let [max, keep, low] = [8, 4, 1].map(|coins| (coins * COIN).to_string());
+        let cap = json!({
+            "asset": BITCOIN.native_asset(), "max": max, "keep": keep, "low": low, "colder": cold,
+        });
+        let rule = json!({
+            "id": "hot-btc-max-balance", "scope": { "wallets": [hot] }, "effect": { "max_balance": cap },
+        });
+        // The visitor's own policy change can overtake this one.
+        wait_until("the hot wallet's max balance", || {
+            let mut policy = desk.policy();
+            let rules = policy["rules"].as_array_mut().expect("a list");
+            let is_in_force = rules.iter().any(|other| other["id"] == rule["id"]);
+            if !is_in_force {
+                rules.push(rule.clone());
+                drop(catch_unwind(|| desk.enact(policy)));
+            }
+            is_in_force
+        });
+    }
+}

@@ -1,0 +1,99 @@
+//! The services beside the demo's custody server: a mirror, a compliance server that is also an
+//! observer, a second observer, and optionally two auto-approvers.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::DemoOptions;
+use crate::deployment::{
+    Binaries, Deployment, Mirror,
+    compliance::{identity_settings, import_list, serve},
+};
+use crate::journey::text;
+use crate::regtest::{process::Process, serve_json};
+
+/// The index of the Ethereum node's account that is on the sanctions list.
+pub const SANCTIONED_ACCOUNT: usize = 9;
+
+/// How long a new server refuses signed requests as possible replays, plus the second by which a
+/// signature's time is rounded down.
+const REPLAY_WINDOW: Duration = Duration::from_secs(11);
+
+/// How often the first observer polls its nodes, in milliseconds. It attests at most every fifth
+/// poll, and every deposit waits for that.
+const OBSERVER_POLL_MS: u64 = 150;
+
+pub(super) struct Services {
+    pub(super) mirror: Mirror,
+    pub(super) processes: Vec<Process>,
+    compliance: PathBuf,
+    observer: PathBuf,
+}
+
+impl Services {
+    /// Enrolls and configures the services, and admits the signers' build. These changes go in turn,
+    /// because each one outdates the others' approval messages.
+    pub(super) fn enroll(deployment: &Deployment, options: &DemoOptions) -> Self {
+        let Deployment { desk, root, networks, .. } = deployment;
+        let build = text(&desk.initiator().get("/signers").ok()["data"][0], "build");
+        let name = format!("strongroom {}", env!("CARGO_PKG_VERSION"));
+        desk.run_and_approve(&["governance", "admit-build", &build, "--name", &name]);
+
+        let (compliance, observer) = (root.join("compliance"), root.join("observer"));
+        let (address, nodes) = (options.compliance_address, networks.configuration());
+        let origin = format!("http://localhost:{}", address.port());
+        // Stands in for a screening vendor.
+        let kyt = serve_json(|_| json!({ "level": "low", "categories": [] }));
+        let compliance_id = desk.enroll_service(&compliance, &["compliance", "observer"]);
+        let config = format!(
+            "{}\n[console]\nlisten = \"{address}\"\norigin = {origin:?}\n\n\
+             [[service]]\nname = \"kyt\"\nurl = {kyt:?}\n\n\
+             [observer]\npoll_ms = {OBSERVER_POLL_MS}\n{nodes}",
+            identity_settings(deployment, &compliance_id)
+        );
+        fs::write(compliance.join("compliance.toml"), config).expect("a file");
+        let listed = networks.ethereum.account(SANCTIONED_ACCOUNT).to_string();
+        import_list(&desk.binaries, &compliance, &listed, "Ransomware payments (fictitious)");
+
+        let observer_id = desk.enroll_service(&observer, &["observer"]);
+        let config = identity_settings(deployment, &observer_id) + &nodes;
+        fs::write(observer.join("observer.toml"), config).expect("a file");
+
+        let mirror = deployment.configure_mirror(|setup| {
+            setup.has_liar = true;
+            setup.compliance = Some(origin);
+            setup.origin = Some(options.origin.clone());
+            setup.max_staleness_s = options.max_staleness_s;
+            setup.allow_local_webhooks();
+        });
+        let mirror_id = &mirror.account.as_ref().expect("a service account").id;
+        let mut names = json!({
+            compliance_id: "Compliance server", observer_id: "Chain observer",
+            mirror_id: "Exchange backend",
+        });
+        let mut processes = Vec::new();
+        if let Some(orders) = &options.orders {
+            for number in [1, 2] {
+                let (user, process) = orders.start_auto_approver(deployment, number);
+                names[user.id] = json!(format!("Auto-approver {number}"));
+                processes.push(process);
+            }
+        }
+        deployment.name_users(names);
+        Self { mirror, processes, compliance, observer }
+    }
+
+    /// Starts the services. Returns from when the compliance server accepts signed requests.
+    pub(super) fn start(&mut self, binaries: &Binaries) -> Instant {
+        self.processes.push(serve(binaries, &self.compliance));
+        let intake_opens = Instant::now() + REPLAY_WINDOW;
+        let mut observe = binaries.observer();
+        observe.arg("--config").arg(self.observer.join("observer.toml"));
+        self.processes.push(Process::start(observe, &self.observer, || true));
+        self.mirror.start_with_token();
+        intake_opens
+    }
+}

@@ -72,7 +72,9 @@ impl Job for Emergencies {
                 Some(reasons::suspension_in_force(suspension.officer, user, &suspension.reason))
             }),
         };
-        let alert = |reason| Next::Wait(StateReason::new(reason).alert(Role::Officer));
+        // No wakeup names an emergency that has ended, and its alert must close promptly.
+        let soon = self.bus.now().plus_seconds(1);
+        let alert = |reason| Next::Wait(StateReason::new(reason).alert(Role::Officer).until(soon));
         Ok(reason.map_or(Next::Done, alert))
     }
 }

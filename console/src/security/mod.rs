@@ -263,7 +263,7 @@ fn signer_state(row: &Row) -> (Markup, &str) {
     let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
         (false, _) => (Tone::Stopped, "Quarantined", cells::reason(row, "quarantined_reason")),
         (true, _) if row.get("simulated_air_gap") == true => (Tone::Paid, "Simulated air gap", ""),
-        (true, _) if row.get("offline") == true => (Tone::Paid, "Visited by custodians", ""),
+        (true, _) if row.get("offline") == true => (Tone::Paid, "Air-gapped", ""),
         (true, None) => (Tone::Held, "Offline", cells::reason(row, "reason")),
         (true, Some(_)) if row.get("halted") == true => (Tone::Stopped, "Halted", ""),
         (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),

@@ -48,6 +48,11 @@ impl Label {
         Self(format!("our wallet {wallet}"))
     }
 
+    /// Whether this is an [`Self::own_wallet`] label.
+    pub(crate) fn is_own_wallet(&self) -> bool {
+        self.0.strip_prefix("our wallet ").is_some_and(|id| id.parse::<WalletId>().is_ok())
+    }
+
     /// Whether this is `allowlisted`, which in a rule's scope selects every destination that has
     /// its own allowlist entry.
     pub(crate) fn is_allowlisted(&self) -> bool {
@@ -57,10 +62,9 @@ impl Label {
     /// Whether this could be mistaken for one of the three special labels above, which no allowlist
     /// entry may use.
     pub(crate) fn is_reserved(&self) -> bool {
-        let wallet = self.0.strip_prefix("our wallet ");
         *self == Self::successor_address()
             || self.0.eq_ignore_ascii_case(ALLOWLISTED)
-            || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
+            || self.is_own_wallet()
     }
 
     /// Whether this is a valid identifier for a rule, group, currency, operation or cosigner: 1 to

@@ -17,6 +17,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
+    approval_message::Vote,
     deposit::DepositSeen,
     governance::{Enrollment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
@@ -249,6 +250,8 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     }
     ledger.execute(refill(&ledger, 2, &|_| ())).unwrap();
     ledger.refused(refill(&ledger, 3, &|_| ()), ErrorCode::InternalTransfer);
+    let message = ledger.approval_message(transfer_proposal(2), ANN, Vote::Approve);
+    assert!(message.contains("the account pays only the fee"), "{message}");
     approve(&mut ledger, 2);
     ledger.authorized(2, 1).unwrap();
     ledger.execute(signed(2, 1)).unwrap();

@@ -103,7 +103,7 @@ fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
         .fields("Of client:", labeled_client(state, names, intent))
-        .fields("Funds:", own_funds(state, intent))
+        .fields("Funds:", whose_funds(state, intent, known_as))
         .and(order.map(|(external_id, day)| order_lines(external_id, day)).unwrap_or_default())
         .field("Transfer:", intent.transfer)
 }
@@ -160,9 +160,12 @@ pub(super) fn describe_fee_account(
     phrase!("account {}{}{}", account, mark, client)
 }
 
-/// Says that a confirmed house account pays. This has a line of its own, because the console folds
-/// away the line with the account's ID.
-fn own_funds(state: &State, intent: &Intent) -> Option<&'static str> {
+/// Says whose funds move, unless they are one client's. This has a line of its own, because the
+/// console folds away the line with the account's ID.
+fn whose_funds(state: &State, intent: &Intent, known_as: &Label) -> Option<&'static str> {
+    if known_as.is_own_wallet() {
+        return Some("the wallet's, including clients' funds: the account pays only the fee");
+    }
     is_confirmed_house(state, state.active_account(intent.account).ok()?)
         .then_some("the institution's own, from a house account")
 }

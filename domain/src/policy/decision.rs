@@ -63,7 +63,14 @@ impl PolicyDecision {
     ///
     /// Returns the refusal of the first rule that denies it.
     pub fn allowed(&self) -> Result<&Quorums, Refusal> {
-        match self.verdicts.iter().find(|verdict| !verdict.passed) {
+        let denials = || self.verdicts.iter().filter(|verdict| !verdict.passed);
+        // Without a tier there is no quorum either, but the tier is the cause, whatever its rule's ID.
+        let lacks_tier = denials().any(|verdict| verdict.kind == EffectKind::Tiers);
+        let is_consequence = |verdict: &&RuleVerdict| {
+            lacks_tier
+                && matches!(verdict.kind, EffectKind::Approvals | EffectKind::MakerNotChecker)
+        };
+        match denials().find(|verdict| !is_consequence(verdict)) {
             None => Ok(&self.quorums),
             Some(RuleVerdict { rule, kind, reason, .. }) => Err(Refusal::new(
                 kind.refusal(),

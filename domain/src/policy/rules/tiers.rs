@@ -226,9 +226,10 @@ mod tests {
         let tiers = vec![tier(99, 2, "board", 0)];
         let mut tiered = policy([]);
         tiered.rules[1] = rule("x-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers });
-        let denial = TestTransfer::new().evaluate(&tiered).allowed().unwrap_err().reason;
-        assert_eq!(denial.cause().unwrap().code(), "approval_rule_inapplicable");
-        assert_eq!(denial.root_cause().code(), "above_highest_tier");
+        let denial = TestTransfer::new().evaluate(&tiered).allowed().unwrap_err();
+        // The built-in rules fail too, and their IDs sort first.
+        assert_eq!(denial.code, ErrorCode::AmountTier);
+        assert_eq!(denial.reason.root_cause().code(), "above_highest_tier");
     }
 
     #[test]

@@ -109,8 +109,6 @@ impl IntoResponse for LiarResponse {
     }
 }
 
-type Tampering = Box<dyn FnMut(&str, &mut LiarResponse) + Send>;
-
 /// A proxy between a mirror and the custody server. It authenticates each request anew with the
 /// mirror's credential, so it can change requests, as the server itself could.
 pub struct Liar {
@@ -132,7 +130,6 @@ struct Memory {
     requests: Vec<(String, Value)>,
     /// The external IDs of the orders that the current lie has seen.
     orders: BTreeSet<String>,
-    tampering: Option<Tampering>,
     /// The length of the mirror's log at its last request for a checkpoint.
     followed: u64,
     /// The last genuine checkpoint that the mirror got.
@@ -195,15 +192,8 @@ impl Liar {
             history.prepare(shared, lie, followed).await.expect("a running server");
             let mut memory = shared.memory();
             memory.orders.clear();
-            memory.tampering = None;
             shared.lie.send_replace(lie);
         });
-    }
-
-    /// Lets `change` edit every response until the next [`Self::tell`]. It also gets the request's
-    /// path, with its query.
-    pub fn tamper(&self, change: impl FnMut(&str, &mut LiarResponse) + Send + 'static) {
-        self.shared.memory().tampering = Some(Box::new(change));
     }
 
     /// Returns the path and the body of every POST that the mirror has sent.
@@ -239,13 +229,10 @@ async fn serve(
     } else {
         shared.send(&path, None).await
     };
-    let mut response = result.unwrap_or_else(|error| LiarResponse {
+    let response = result.unwrap_or_else(|error| LiarResponse {
         status: 502,
         ..LiarResponse::ok(json!({ "detail": error.to_string() }))
     });
-    if let Some(change) = &mut shared.memory().tampering {
-        change(&path, &mut response);
-    }
     response.into_response()
 }
 

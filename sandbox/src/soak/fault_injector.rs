@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use super::checks::Outage;
 use super::payer::now;
-use super::signer_proxy::{Mode, SignerProxy};
 use super::storm::{Fault, POOL, PlannedFailure};
+use super::tcp_proxy::{Mode, TcpProxy};
 use crate::deployment::{Hang, ServerProcess, SignerProcess, token};
 
 pub(super) struct FaultInjector<'a> {
     pub(super) server: &'a mut ServerProcess,
     pub(super) signers: &'a mut [SignerProcess],
-    pub(super) proxies: &'a [SignerProxy],
+    pub(super) proxies: &'a [TcpProxy],
     hangs: BTreeMap<usize, Hang>,
     /// The directories of the tokens in the pool, by signer.
     tokens: BTreeMap<usize, PathBuf>,
@@ -23,7 +23,7 @@ impl<'a> FaultInjector<'a> {
     pub(super) fn new(
         server: &'a mut ServerProcess,
         signers: &'a mut [SignerProcess],
-        proxies: &'a [SignerProxy],
+        proxies: &'a [TcpProxy],
     ) -> Self {
         let tokens = POOL.iter().map(|member| (*member, token(&signers[*member]))).collect();
         Self { server, signers, proxies, hangs: BTreeMap::new(), tokens }

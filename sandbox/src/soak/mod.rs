@@ -21,8 +21,8 @@ mod random;
 mod report;
 mod server_pair;
 mod setup;
-mod signer_proxy;
 pub mod storm;
+mod tcp_proxy;
 mod traffic;
 mod transfer_events;
 mod writers;
@@ -46,8 +46,8 @@ use self::checks::{Observations, Outage};
 use self::fault_injector::FaultInjector;
 use self::payer::{Payer, SoakWithdrawal, now};
 use self::setup::SoakWallet;
-use self::signer_proxy::SignerProxy;
 use self::storm::{FailureSettings, PlannedFailure};
+use self::tcp_proxy::TcpProxy;
 use crate::deployment::{Deployment, Desk, Networks};
 use crate::journey::TIMEOUT;
 
@@ -89,7 +89,7 @@ impl Soak {
     fn storm(
         &self,
         strongroom: &mut Deployment,
-        proxies: &[SignerProxy],
+        proxies: &[TcpProxy],
         wallets: &[SoakWallet],
         failures: &[PlannedFailure],
         count: usize,

@@ -6,8 +6,8 @@ use std::path::Path;
 use serde_json::json;
 use strongroom_domain::{FundsModel, Network};
 
-use super::signer_proxy::SignerProxy;
 use super::storm::{PARTICIPANTS, POOL};
+use super::tcp_proxy::TcpProxy;
 use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
 use crate::regtest::{Anvil, Core};
 use crate::withdrawals::coins;
@@ -59,10 +59,7 @@ fn networks() -> Networks {
 }
 
 /// Sets everything up. `count` is the number of withdrawals that each wallet must be able to pay.
-pub(super) fn prepare(
-    root: &Path,
-    count: usize,
-) -> (Deployment, Vec<SignerProxy>, Vec<SoakWallet>) {
+pub(super) fn prepare(root: &Path, count: usize) -> (Deployment, Vec<TcpProxy>, Vec<SoakWallet>) {
     let mut strongroom = Deployment::start(root, networks());
     let proxies = connect_by_proxies(&mut strongroom);
     let creator = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
@@ -113,13 +110,13 @@ pub(super) fn two_wallets(strongroom: &Deployment) -> Vec<SoakWallet> {
 }
 
 /// Makes the server connect to each signer through a proxy from its next start on.
-fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<SignerProxy> {
+fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<TcpProxy> {
     strongroom.server.stop();
     let path = strongroom.server.directory.join("strongroom.toml");
     let mut text = std::fs::read_to_string(&path).expect("a configuration");
     let mut proxies = Vec::new();
     for signer in &strongroom.signers {
-        let proxy = SignerProxy::start(signer.port);
+        let proxy = TcpProxy::start(signer.port);
         let address = |port: u16| format!("address = \"127.0.0.1:{port}\"");
         text = text.replace(&address(signer.port), &address(proxy.port));
         proxies.push(proxy);

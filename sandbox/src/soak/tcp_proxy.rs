@@ -19,14 +19,14 @@ pub(super) enum Mode {
 }
 
 /// A proxy for a loopback port, which stops on drop.
-pub(super) struct SignerProxy {
+pub(super) struct TcpProxy {
     /// The port to which the server connects.
     pub(super) port: u16,
     mode: watch::Sender<Mode>,
     _runtime: Runtime,
 }
 
-impl SignerProxy {
+impl TcpProxy {
     pub(super) fn start(to: u16) -> Self {
         let port = free_port();
         let mode = watch::Sender::new(Mode::Forward);

@@ -514,25 +514,7 @@ impl Deployment {
     /// Sends tokens to the deposit address, and waits until the client is credited.
     pub fn deposit_token(&self, custody: &Custody, contract: &str, units: u128) {
         self.credit(custody, units, || {
-            match custody.network.funds() {
-                FundsModel::Utxo => {
-                    let token = Some((contract, units));
-                    self.networks.cardano().fund(&custody.address, ALONG, token);
-                }
-                FundsModel::AccountWithMarker => {
-                    self.networks.solana().pay_token(contract, &custody.address, units);
-                }
-                FundsModel::AccountWithExpiry => {
-                    self.networks.tron().pay_token(contract, &custody.address, units);
-                }
-                FundsModel::NodeBalance => unreachable!("it has no tokens"),
-                FundsModel::AccountWithNonce if custody.network == Devnet::NETWORK => {
-                    self.networks.starknet().pay_token(contract, &custody.address, units);
-                }
-                FundsModel::AccountWithNonce => {
-                    self.networks.evm(custody.network).pay_token(contract, &custody.address, units);
-                }
-            }
+            self.networks.pay_token(custody.network, contract, &custody.address, units);
             self.networks.mine(custody.network, CONFIRMED_DEPTH);
         });
     }

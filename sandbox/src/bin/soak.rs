@@ -1,6 +1,6 @@
 //! The soak test: makes withdrawals while injecting seeded faults into signers, HSMs and the
-//! server. Prints how many withdrawals were delayed, and exits with 1 if one was lost or another
-//! check failed. It asserts no speed.
+//! server, or into the chains and their nodes. Prints how many withdrawals were delayed, and exits
+//! with 1 if one was lost or another check failed. It asserts no speed.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(clippy::expect_used, reason = "a measurement: it stops at the first error")]
@@ -10,8 +10,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use strongroom_sandbox::soak::Soak;
+use strongroom_domain::Network;
 use strongroom_sandbox::soak::storm::FailureSettings;
+use strongroom_sandbox::soak::{MainnetSoak, Soak};
 
 /// Makes withdrawals while signers, HSMs and the server fail, and checks that none is lost.
 #[derive(Parser)]
@@ -34,6 +35,13 @@ struct Arguments {
     /// Longest duration of a failure, in seconds.
     #[arg(long, default_value_t = 10)]
     lasts_s: u64,
+    /// Instead of failing processes, gives these networks mainnet conditions: fee swings, evictions,
+    /// reorgs and unreliable nodes. For example, `bitcoin-regtest,ethereum-dev`.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["minutes", "calm_s", "pace_ms", "gap_s", "lasts_s"])]
+    mainnet_conditions: Vec<Network>,
+    /// The number of withdrawals of each asset, and of deposits of each token.
+    #[arg(long, default_value_t = 112, requires = "mainnet_conditions")]
+    count: usize,
     /// Directory for all files, which is kept after the run. Defaults to a temporary directory.
     #[arg(long)]
     root: Option<PathBuf>,
@@ -54,7 +62,12 @@ fn main() -> ExitCode {
         pace: Duration::from_millis(arguments.pace_ms),
         block: Duration::from_secs(1),
     };
-    let report = soak.run(root);
+    let Arguments { seed, mainnet_conditions: networks, count, .. } = arguments;
+    let report = if networks.is_empty() {
+        soak.run(root)
+    } else {
+        MainnetSoak { seed, networks, count, history: 3_000 }.run(root)
+    };
     println!("\n{report}");
     ExitCode::from(u8::from(!report.broken.is_empty()))
 }

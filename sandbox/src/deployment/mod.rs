@@ -55,7 +55,7 @@ pub use institution::{APPROVERS, Institution, User};
 pub use liar::{Liar, LiarResponse, Lie, NodeLiar};
 pub use mirror::{Mirror, MirrorAccount, MirrorCredential, MirrorSetup};
 pub use monitoring::{Alertmanager, OtlpReceiver, Prometheus};
-pub use networks::{BitcoinNode, Networks};
+pub use networks::{BitcoinNode, Networks, NodeFamily};
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::{Litewitness, OutsideWitness};
 pub use prices::TestPrices;

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use strongroom_domain::{FundsModel, Network};
 
+use crate::journey::ALONG;
 use crate::regtest::{
     Anvil, BitcoinRegtest, Btcd, CashNode, Core, Devnet, Emulator, LightningNetwork, Tron,
     Validator, find,
@@ -34,6 +35,39 @@ pub struct Networks {
     pub starknet: Option<Devnet>,
     /// The Lightning nodes (lnd). They follow the chain of `bitcoin`, which is then a btcd.
     pub lightning: Option<LightningNetwork>,
+}
+
+/// The kind of node that runs a network.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NodeFamily {
+    /// A [`BitcoinRegtest`], for Bitcoin, Litecoin or Bitcoin Cash.
+    Bitcoin,
+    /// An [`Anvil`].
+    Evm,
+    /// A [`Validator`].
+    Solana,
+    /// A [`Tron`] simulator.
+    Tron,
+    /// An [`Emulator`].
+    Cardano,
+    /// A [`Devnet`].
+    Starknet,
+    /// A [`LightningNetwork`].
+    Lightning,
+}
+
+impl From<Network> for NodeFamily {
+    fn from(network: Network) -> Self {
+        match network.funds() {
+            FundsModel::Utxo if network == Emulator::NETWORK => Self::Cardano,
+            FundsModel::Utxo => Self::Bitcoin,
+            FundsModel::AccountWithNonce if network == Devnet::NETWORK => Self::Starknet,
+            FundsModel::AccountWithNonce => Self::Evm,
+            FundsModel::AccountWithMarker => Self::Solana,
+            FundsModel::AccountWithExpiry => Self::Tron,
+            FundsModel::NodeBalance => Self::Lightning,
+        }
+    }
 }
 
 /// A node for Bitcoin or Bitcoin Cash.
@@ -104,6 +138,12 @@ impl Networks {
     /// Starts Bitcoin, Litecoin and Ethereum nodes.
     pub fn start() -> Self {
         Self { bitcoin: Some(BitcoinNode::start()), ..Self::without_bitcoin() }
+    }
+
+    /// Like [`Self::start`], but never falls back to btcd.
+    pub fn with_bitcoin_core() -> Self {
+        let bitcoin = Some(BitcoinNode::Core(Box::new(Core::bitcoind())));
+        Self { bitcoin, ..Self::without_bitcoin() }
     }
 
     /// Starts only Litecoin and Ethereum nodes.
@@ -233,6 +273,15 @@ impl Networks {
         }
     }
 
+    /// Returns bitcoind or litecoind, to restart it. Panics if neither runs the network.
+    pub fn core_mut(&mut self, network: Network) -> &mut Core {
+        match &mut self.bitcoin {
+            Some(BitcoinNode::Core(core)) if network == Network::BITCOIN_REGTEST => core,
+            _ if network == Network::LITECOIN_REGTEST => &mut self.litecoin,
+            _ => panic!("neither bitcoind nor litecoind runs {network}"),
+        }
+    }
+
     /// Returns the node of an EVM network.
     pub fn evm(&self, network: Network) -> &Anvil {
         self.other_evm.iter().find(|node| node.network() == network).unwrap_or(&self.ethereum)
@@ -270,17 +319,45 @@ impl Networks {
 
     /// Mines blocks on any network. Does nothing on Lightning.
     pub fn mine(&self, network: Network, blocks: u32) {
-        match network.funds() {
-            FundsModel::Utxo if network == Emulator::NETWORK => self.cardano().mine(blocks),
-            FundsModel::AccountWithMarker => self.solana().mine(blocks),
-            FundsModel::AccountWithExpiry => self.tron().mine(blocks),
+        match network.into() {
+            NodeFamily::Bitcoin => drop(self.utxo(network).mine(blocks)),
+            NodeFamily::Evm => self.evm(network).mine(blocks),
+            NodeFamily::Solana => self.solana().mine(blocks),
+            NodeFamily::Tron => self.tron().mine(blocks),
+            NodeFamily::Cardano => self.cardano().mine(blocks),
+            NodeFamily::Starknet => self.starknet().mine(blocks),
             // Lightning payments are final immediately.
-            FundsModel::NodeBalance => {}
-            FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
-                self.starknet().mine(blocks);
+            NodeFamily::Lightning => {}
+        }
+    }
+
+    /// Sends base units of a token from a third party, in the next block.
+    pub fn pay_token(&self, network: Network, contract: &str, to: &str, units: u128) {
+        match network.into() {
+            NodeFamily::Evm => drop(self.evm(network).pay_token(contract, to, units)),
+            NodeFamily::Solana => self.solana().pay_token(contract, to, units),
+            NodeFamily::Tron => self.tron().pay_token(contract, to, units),
+            NodeFamily::Cardano => self.cardano().fund(to, ALONG, Some((contract, units))),
+            NodeFamily::Starknet => self.starknet().pay_token(contract, to, units),
+            NodeFamily::Bitcoin | NodeFamily::Lightning => panic!("{network} has no tokens"),
+        }
+    }
+
+    /// Returns an address's balance of a token, or else of the native asset, in base units.
+    pub fn balance(&self, network: Network, contract: Option<&str>, owner: &str) -> u128 {
+        match (network.into(), contract) {
+            (NodeFamily::Evm, None) => self.evm(network).balance(owner),
+            (NodeFamily::Evm, Some(token)) => self.evm(network).token_balance(token, owner),
+            (NodeFamily::Solana, None) => self.solana().balance(owner),
+            (NodeFamily::Solana, Some(token)) => self.solana().token_balance(token, owner),
+            (NodeFamily::Tron, None) => self.tron().balance(owner),
+            (NodeFamily::Tron, Some(token)) => self.tron().token_balance(token, owner),
+            (NodeFamily::Cardano, unit) => {
+                self.cardano().balance(owner, unit.unwrap_or("lovelace"))
             }
-            FundsModel::AccountWithNonce => self.evm(network).mine(blocks),
-            FundsModel::Utxo => drop(self.utxo(network).mine(blocks)),
+            (NodeFamily::Starknet, None) => self.starknet().balance(owner),
+            (NodeFamily::Starknet, Some(token)) => self.starknet().token_balance(token, owner),
+            (NodeFamily::Bitcoin | NodeFamily::Lightning, _) => panic!("{network} has no balances"),
         }
     }
 

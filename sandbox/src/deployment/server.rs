@@ -79,9 +79,14 @@ impl ServerProcess {
     /// Makes the server reconcile the ledger, chains and projections every second, from its next
     /// start on. `owner` is the user responsible for discrepancies.
     pub fn reconcile(&self, owner: &str) {
-        let table = format!("\n[reconciliation]\nowner = {owner:?}\nevery_s = 1\n");
+        self.reconcile_every(owner, 1);
+    }
+
+    /// Like [`Self::reconcile`], at another interval. Keeps one that was set before.
+    pub fn reconcile_every(&self, owner: &str, seconds: u32) {
+        let table = format!("\n[reconciliation]\nowner = {owner:?}\n");
         if !std::fs::read_to_string(self.config()).expect("a configuration").contains(&table) {
-            self.add(&table);
+            self.add(&format!("{table}every_s = {seconds}\n"));
         }
     }
 

@@ -69,6 +69,15 @@ impl Core {
         self.restart();
     }
 
+    /// Restarts the node without its mempool, and with the default minimum relay fee.
+    pub fn restart_with_empty_mempool(&mut self) {
+        self.stop();
+        self.settings.retain(|setting| !setting.starts_with("-minrelaytxfee="));
+        // The node writes the file only if it had finished loading the previous one.
+        let _ = std::fs::remove_file(self.directory.path().join("regtest/mempool.dat"));
+        self.restart();
+    }
+
     /// Returns the JSON-RPC URL.
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.rpc_port)

@@ -13,7 +13,7 @@ use super::setup::SoakWallet;
 use super::storm::Fault;
 use super::transfer_events::TransferEvents;
 use crate::deployment::Deployment;
-use crate::journey::{TIMEOUT, text};
+use crate::journey::{Custody, TIMEOUT, text};
 use crate::logged::LogReader;
 
 /// A fault with its actual start and end, in microseconds since the Unix epoch.
@@ -79,14 +79,13 @@ pub(super) fn wallet(
     broken: &mut Vec<String>,
 ) -> (WalletReport, Vec<Slow>) {
     let Observations { requests, events, outages, storm } = observations;
-    let mut paid = chain::paid(&strongroom.networks, wallet);
-    let mut report = WalletReport { name: wallet.name.to_owned(), ..WalletReport::default() };
-    let mut calm = vec![];
-    let mut stormy = vec![];
-    let mut up = vec![];
-    let mut slow = vec![];
+    let requests = requests.iter().filter(|request| request.wallet == index);
+    let expected: Vec<_> = requests.clone().map(|request| request.amount).collect();
+    let mut paid = chain::paid(&strongroom.networks, wallet, &expected);
+    let mut report = WalletReport { name: wallet.name.clone(), ..WalletReport::default() };
+    let (mut calm, mut stormy, mut up, mut slow) = (vec![], vec![], vec![], vec![]);
     let mut sum = 0;
-    for request in requests.iter().filter(|request| request.wallet == index) {
+    for request in requests {
         report.requested += 1;
         let times_paid = paid.remove(&request.amount).unwrap_or(0);
         if let Some(reason) = &request.refused {
@@ -180,11 +179,14 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
         broken.push(format!("{}: an amount is still held: {account}", wallet.name));
     }
     let spent = wallet.funds.saturating_sub(available);
-    if spent < sum {
+    if spent < sum || (wallet.token.is_some() && spent != sum) {
         broken.push(format!("{}: {sum} was paid, but the balance fell by {spent}", wallet.name));
     }
-    if wallet.custody.network.funds() == strongroom_domain::FundsModel::AccountWithNonce {
-        let held = chain::balance(&strongroom.networks, wallet);
+    // With a gas station, accounts share addresses, which only reconciliation can compare.
+    let Custody { network, address, .. } = &wallet.custody;
+    let has_gas_station = strongroom.desk.policy()["gas_station"][network.to_string()].is_object();
+    if !network.funds().has_utxos() && !has_gas_station {
+        let held = strongroom.networks.balance(*network, None, address);
         if held != available {
             broken.push(format!("{}: the chain has {held}, the ledger {available}", wallet.name));
         }
@@ -199,7 +201,9 @@ pub(super) fn no_complaints(strongroom: &Deployment, broken: &mut Vec<String>) {
         logs.insert(format!("signer {}", number + 1), signer.log());
     }
     for (who, path) in logs {
-        broken.extend(complaints(&path).into_iter().map(|line| format!("{who}: {line}")));
+        let output = std::fs::read(path).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
+        broken.extend(complaints(&output).take(3).map(|line| format!("{who}: {line}")));
     }
 }
 
@@ -254,8 +258,6 @@ pub(super) fn everything_else(
 }
 
 /// Returns the lines that would alert an operator.
-fn complaints(log: &Path) -> Vec<String> {
-    let text = String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned();
-    let wakes = |line: &&str| line.contains("ALERT") || line.contains("panicked");
-    text.lines().filter(wakes).take(3).map(str::to_owned).collect()
+pub(super) fn complaints(output: &str) -> impl Iterator<Item = &str> {
+    output.lines().filter(|line| line.contains("ALERT") || line.contains("panicked"))
 }

@@ -2,7 +2,8 @@
 //! (the *calm*), and then while a seed determines which processes fail (the *storm*). The report
 //! lists delayed and lost withdrawals, and the caller decides what is acceptable.
 //!
-//! [`ServerPair`] puts the same clients and checks around an active server and its standby.
+//! [`ServerPair`] puts the same clients and checks around an active server and its standby, and
+//! [`MainnetSoak`] around congested chains and unreliable nodes.
 
 #![allow(
     clippy::expect_used,
@@ -16,6 +17,7 @@
 mod chain;
 mod checks;
 mod fault_injector;
+mod mainnet;
 mod payer;
 mod random;
 mod report;
@@ -30,11 +32,11 @@ mod writers;
 #[cfg(test)]
 mod tests;
 
+pub use mainnet::MainnetSoak;
 pub use report::{Report, Slow, Times, WalletReport};
 pub use server_pair::ServerPair;
 pub use traffic::Traffic;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -142,11 +144,9 @@ impl Soak {
             repeated: observations.requests.iter().map(|request| u64::from(request.repeated)).sum(),
             ..Report::default()
         };
-        let mut kinds = BTreeMap::<_, usize>::new();
         for outage in &observations.outages {
-            *kinds.entry(outage.fault.name()).or_default() += 1;
+            report.count(outage.fault.name(), 1);
         }
-        report.failures = kinds.into_iter().collect();
         report.enough_up = enough_up(&observations.outages);
         for (index, wallet) in wallets.iter().enumerate() {
             let (wallet_report, slow) =
@@ -175,14 +175,18 @@ fn enough_up(outages: &[Outage]) -> f64 {
 
 /// Mines a block on every network at a fixed rate while `work` runs.
 fn mining<T>(networks: &Networks, every: Duration, work: impl FnOnce() -> T) -> T {
+    let mine = || networks.all().into_iter().for_each(|network| networks.mine(network, 1));
+    repeating(every, mine, work)
+}
+
+/// Repeats `step` in another thread while `work` runs, with a pause after each time.
+fn repeating<T>(pause: Duration, mut step: impl FnMut() + Send, work: impl FnOnce() -> T) -> T {
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !done.load(Ordering::Relaxed) {
-                for network in networks.all() {
-                    networks.mine(network, 1);
-                }
-                std::thread::sleep(every);
+                step();
+                std::thread::sleep(pause);
             }
         });
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));

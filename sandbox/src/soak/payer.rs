@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
-use strongroom_domain::{ErrorCode, Network};
+use strongroom_domain::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use super::setup::SoakWallet;
@@ -79,7 +79,7 @@ pub(super) struct Payer {
     urls: Vec<String>,
     initiator: Speaker,
     approvers: Vec<Speaker>,
-    wallets: Vec<Value>,
+    wallets: Vec<SoakWallet>,
     /// The time after which requests are no longer retried.
     until: Instant,
     acknowledgments: Mutex<Vec<Acknowledgment>>,
@@ -105,22 +105,13 @@ impl Payer {
         patience: Duration,
     ) -> Self {
         let speakers = desk.institution.approvers.iter().take(2).map(Speaker::new);
-        let template = |wallet: &SoakWallet| {
-            json!({
-                "account_id": wallet.custody.account,
-                "wallet_id": wallet.custody.wallet,
-                "asset": Network::native_asset(wallet.custody.network).to_string(),
-                "destination": wallet.destination,
-                "max_fee": wallet.max_fee.to_string(),
-            })
-        };
         let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE).build();
         Self {
             http: http.expect("a client"),
             urls,
             initiator: Speaker::new(&desk.institution.initiator),
             approvers: speakers.collect(),
-            wallets: wallets.iter().map(template).collect(),
+            wallets: wallets.to_vec(),
             until: Instant::now() + patience,
             acknowledgments: Mutex::default(),
         }
@@ -156,9 +147,7 @@ impl Payer {
         withdrawal: &mut SoakWithdrawal,
         number: usize,
     ) -> Result<(), RequestError> {
-        let mut body = self.wallets[withdrawal.wallet].clone();
-        body["external_id"] = json!(fresh_key());
-        body["amount"] = json!(withdrawal.amount.to_string());
+        let body = self.wallets[withdrawal.wallet].request(withdrawal.amount);
         let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
         withdrawal.transfer = Some(text(&told, "id"));
         let proposal = text(&told, "approval_id");
@@ -188,6 +177,10 @@ impl Payer {
             {
                 return Err(refusal);
             }
+        }
+        if body["auto_sign"] == false {
+            let path = format!("/transactions/{}/sign", text(&told, "id"));
+            self.post(&path, &json!({}), &self.initiator, withdrawal).await?;
         }
         Ok(())
     }

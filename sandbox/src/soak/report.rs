@@ -1,5 +1,6 @@
 //! The results of a soak test. [`Report::broken`] lists every failed check.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -83,8 +84,8 @@ pub struct Slow {
 pub struct Report {
     /// The seed and the settings.
     pub title: String,
-    /// The [name](super::storm::Fault::name) of each kind of fault, and how often it was injected.
-    pub failures: Vec<(&'static str, usize)>,
+    /// How often each kind of fault or other incident occurred, by name.
+    pub incidents: BTreeMap<&'static str, usize>,
     /// The fraction of the storm in which enough signers were up, from 0 to 1.
     pub enough_up: f64,
     /// The results of each wallet.
@@ -97,12 +98,18 @@ pub struct Report {
     pub broken: Vec<String>,
 }
 
+impl Report {
+    pub(super) fn count(&mut self, incident: &'static str, times: usize) {
+        *self.incidents.entry(incident).or_default() += times;
+    }
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.title)?;
-        let failures: Vec<_> =
-            self.failures.iter().map(|(name, count)| format!("{count} × {name}")).collect();
-        writeln!(f, "failures      {}", failures.join(", "))?;
+        let incidents: Vec<_> =
+            self.incidents.iter().map(|(name, count)| format!("{count} × {name}")).collect();
+        writeln!(f, "incidents     {}", incidents.join(", "))?;
         writeln!(f, "enough up     {:.0} % of the storm", self.enough_up * 100.0)?;
         writeln!(f, "requests      {} had to be repeated", self.repeated)?;
         for wallet in &self.wallets {
@@ -117,6 +124,10 @@ impl fmt::Display for Report {
                 wallet.lost,
                 wallet.wrong
             )?;
+            if wallet.calm.count() == 0 {
+                writeln!(f, "  broadcast after {}", wallet.storm)?;
+                continue;
+            }
             writeln!(f, "  calm      {:4}  {}", wallet.calm.count(), wallet.calm)?;
             writeln!(f, "  storm     {:4}  {}", wallet.storm.count(), wallet.storm)?;
             writeln!(f, "  while up        {}", wallet.while_up)?;

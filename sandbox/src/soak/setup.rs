@@ -1,15 +1,15 @@
 //! Sets up a soak: a deployment with a proxy for each signer, two HSM tokens with the same key, and
 //! three funded wallets that sign in different ways.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::json;
-use strongroom_domain::{FundsModel, Network};
+use serde_json::{Value, json};
+use strongroom_domain::{Asset, FundsModel, Network};
 
 use super::storm::{PARTICIPANTS, POOL};
 use super::tcp_proxy::TcpProxy;
 use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
-use crate::regtest::{Anvil, Core};
 use crate::withdrawals::coins;
 use crate::{
     deployment::{Deployment, Networks, give_twin, replicate, token},
@@ -21,46 +21,73 @@ const AMOUNT: u128 = 1_000_000;
 /// The size of a UTXO that pays one withdrawal and its fee, with change.
 const COIN: u64 = 2_000_000;
 
-/// A wallet that pays, and the destination of its payments.
+/// An account that pays, and the destination of its payments.
+#[derive(Clone)]
 pub(super) struct SoakWallet {
-    /// Describes how its key signs.
-    pub(super) name: &'static str,
+    /// Describes its asset, or how its key signs.
+    pub(super) name: String,
     pub(super) custody: Custody,
     pub(super) destination: String,
-    pub(super) max_fee: u128,
-    /// The account's balance at the start.
+    /// The total of the account's deposits.
     pub(super) funds: u128,
+    /// No earlier block can contain a payment.
+    pub(super) first_block: u64,
+    /// `None` for the native asset.
+    pub(super) token: Option<SoakToken>,
+    /// The max fees that are lower than the usual one, by the withdrawal's amount.
+    pub(super) tight_max_fees: BTreeMap<u128, u128>,
+    /// The destination's Lightning invoices, by amount.
+    pub(super) invoices: BTreeMap<u128, String>,
+}
+
+#[derive(Clone)]
+pub(super) struct SoakToken {
+    pub(super) asset: Asset,
+    pub(super) contract: String,
+    /// The address to which the destination's owner moves the tokens.
+    pub(super) sink: String,
 }
 
 impl SoakWallet {
+    pub(super) fn new(name: &str, custody: Custody, destination: String, funds: u128) -> Self {
+        let (name, tight_max_fees, invoices) = (name.to_owned(), BTreeMap::new(), BTreeMap::new());
+        Self {
+            name,
+            custody,
+            destination,
+            funds,
+            first_block: 1,
+            token: None,
+            tight_max_fees,
+            invoices,
+        }
+    }
+
+    /// Returns the body of a withdrawal request. Repeating it returns the same withdrawal.
+    pub(super) fn request(&self, amount: u128) -> Value {
+        let network = self.custody.network;
+        let (_, _, max_fee) = amounts(network);
+        json!({
+            "external_id": format!("{}-{amount}", self.custody.account),
+            "auto_sign": !self.tight_max_fees.contains_key(&amount),
+            "account_id": self.custody.account,
+            "wallet_id": self.custody.wallet,
+            "asset": self.token.as_ref().map_or(network.native_asset(), |token| token.asset),
+            "amount": amount.to_string(),
+            "destination": self.invoices.get(&amount).unwrap_or(&self.destination),
+            "max_fee": self.tight_max_fees.get(&amount).unwrap_or(&max_fee).to_string(),
+        })
+    }
+
     /// Returns the unique amount of withdrawal `number`.
     pub(super) fn amount(number: usize) -> u128 {
         AMOUNT + u128::try_from(number).expect("a number")
     }
 }
 
-/// Starts the nodes. MWEB's activation is postponed, because litecoind would otherwise need a
-/// peg-in at height 432, which a soak test reaches after ten minutes.
-fn networks() -> Networks {
-    let settings = ["-vbparams=mweb:4000000000:4000000000"];
-    let litecoin = Core::litecoind_with(&settings);
-    let (solana, tron, cardano, starknet, lightning) = (None, None, None, None, None);
-    Networks {
-        bitcoin: None,
-        litecoin,
-        ethereum: Anvil::start(),
-        other_evm: Vec::new(),
-        solana,
-        tron,
-        cardano,
-        starknet,
-        lightning,
-    }
-}
-
 /// Sets everything up. `count` is the number of withdrawals that each wallet must be able to pay.
 pub(super) fn prepare(root: &Path, count: usize) -> (Deployment, Vec<TcpProxy>, Vec<SoakWallet>) {
-    let mut strongroom = Deployment::start(root, networks());
+    let mut strongroom = Deployment::start(root, Networks::without_bitcoin());
     let proxies = connect_by_proxies(&mut strongroom);
     let creator = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
     give_twin(&creator, &mut strongroom.signers[POOL[1]]);
@@ -84,9 +111,8 @@ pub(super) fn prepare(root: &Path, count: usize) -> (Deployment, Vec<TcpProxy>, 
         let (protocol, threshold, participants) = key;
         let key = key_of(&strongroom, protocol, threshold, participants);
         let custody = wallet(&strongroom, network, key);
-        let (_, _, max_fee) = amounts(network);
         let funds = fund(&strongroom, &custody, COIN, count);
-        SoakWallet { name, custody, destination, max_fee, funds }
+        SoakWallet::new(name, custody, destination, funds)
     });
     let wallets = wallets.collect();
     (strongroom, proxies, wallets)
@@ -102,9 +128,8 @@ pub(super) fn two_wallets(strongroom: &Deployment) -> Vec<SoakWallet> {
     let create = |(name, network)| {
         let destination = strongroom.allowlisted_address(network);
         let custody = strongroom.desk.custody(network);
-        let (_, _, max_fee) = amounts(network);
         let funds = fund(strongroom, &custody, 50 * COIN, 30);
-        SoakWallet { name, custody, destination, max_fee, funds }
+        SoakWallet::new(name, custody, destination, funds)
     };
     wallets.map(create).into()
 }

@@ -1,5 +1,7 @@
-//! A TCP proxy between the server and a signer, which can interrupt the connection. It doesn't
-//! inspect the traffic, which is encrypted with TLS.
+//! A TCP proxy in front of a signer or a node, which can delay or interrupt the connection. It
+//! doesn't inspect the traffic, so it also works with TLS.
+
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -12,6 +14,8 @@ use crate::regtest::process::free_port;
 pub(super) enum Mode {
     /// Traffic is forwarded.
     Forward,
+    /// Traffic is forwarded after this delay, in each direction.
+    Delay(Duration),
     /// Open connections are closed, and new ones are closed immediately.
     Cut,
     /// Connections stay open, but traffic is held until the mode changes.
@@ -68,7 +72,7 @@ async fn one_way(
     mut to: impl AsyncWrite + Unpin,
     mut mode: watch::Receiver<Mode>,
 ) {
-    let mut bytes = vec![0; 16 * 1024];
+    let mut bytes = vec![0; 256 * 1024];
     loop {
         let read = tokio::select! {
             read = from.read(&mut bytes) => read,
@@ -79,9 +83,11 @@ async fn one_way(
         };
         let Ok(count @ 1..) = read else { return };
         // Bytes that were read just before the silence began must wait too.
-        let heard = mode.wait_for(|mode| *mode != Mode::Silent).await;
-        if heard.map_or(true, |mode| *mode == Mode::Cut) {
-            return;
+        let current = mode.wait_for(|mode| *mode != Mode::Silent).await.map(|mode| *mode);
+        match current {
+            Ok(Mode::Cut) | Err(_) => return,
+            Ok(Mode::Delay(delay)) => tokio::time::sleep(delay).await,
+            Ok(Mode::Forward | Mode::Silent) => {}
         }
         let Some(read) = bytes.get(..count) else { return };
         if to.write_all(read).await.is_err() {

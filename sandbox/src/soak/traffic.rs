@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The time between two blocks while a test waits for a payment.
 const BLOCK: Duration = Duration::from_secs(1);
 /// Clients never give up. The test's own waits have time limits.
-const PATIENCE: Duration = Duration::from_hours(24);
+pub(super) const PATIENCE: Duration = Duration::from_hours(24);
 
 /// Running clients, which withdraw from an MPC wallet and an HSM wallet. They send requests to all
 /// servers in turn, and retry each with its idempotency key. Dropping this aborts them.

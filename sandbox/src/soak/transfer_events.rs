@@ -31,6 +31,8 @@ const ALARMING: [&str; 5] = [
 pub(super) struct TransferEvents {
     /// By stream and event type, the time of the first such event.
     first: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The number of events of each type.
+    counts: BTreeMap<String, usize>,
     /// Events of [`ALARMING`] that were found.
     pub(super) alarming: BTreeSet<String>,
 }
@@ -38,6 +40,7 @@ pub(super) struct TransferEvents {
 impl TransferEvents {
     /// Adds the log's next event, with its time in microseconds since the Unix epoch.
     pub(super) fn add(&mut self, time: u64, event: LoggedEvent) {
+        *self.counts.entry(event.kind.clone()).or_default() += 1;
         if ALARMING.contains(&event.kind.as_str()) {
             self.alarming.insert(format!("{} of {}", event.kind, event.stream));
         }
@@ -56,6 +59,17 @@ impl TransferEvents {
     /// Returns the type of the event that ended a transfer.
     pub(super) fn end(&self, transfer: &str) -> Option<&'static str> {
         ENDS.into_iter().find(|event| self.when(transfer, event).is_some())
+    }
+
+    /// Returns the number of events of this type.
+    pub(super) fn count(&self, event: &str) -> usize {
+        self.counts.get(event).copied().unwrap_or_default()
+    }
+
+    /// Returns the IDs of the transfers that haven't ended.
+    pub(super) fn open(&self) -> impl Iterator<Item = &str> {
+        let transfers = self.first.keys().filter_map(|stream| stream.strip_prefix("transfer-"));
+        transfers.filter(|transfer| self.end(transfer).is_none())
     }
 
     /// Returns the type of a transfer's last event.

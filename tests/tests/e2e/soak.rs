@@ -4,8 +4,10 @@
 
 use std::time::Duration;
 
-use strongroom_sandbox::soak::Soak;
+use strongroom_domain::Network;
+use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork, Tron, Validator};
 use strongroom_sandbox::soak::storm::FailureSettings;
+use strongroom_sandbox::soak::{MainnetSoak, Report, Soak};
 
 const SOAK: Soak = Soak {
     seed: 49,
@@ -29,10 +31,66 @@ fn a_storm_of_failures_delays_withdrawals_and_loses_none() {
     let report = SOAK.run(root.path());
     println!("{report}");
     assert!(report.broken.is_empty(), "{report}");
-    assert!(report.failures.len() > 6, "{report}");
+    assert!(report.incidents.len() > 6, "{report}");
     for wallet in &report.wallets {
         assert!(wallet.requested > 20, "{report}");
         assert_eq!(wallet.confirmed, wallet.requested, "{report}");
         assert_eq!((wallet.refused, wallet.lost, wallet.wrong), (0, 0, 0), "{report}");
     }
+}
+
+/// Makes `count` withdrawals of each asset under mainnet conditions, and asserts that all were paid.
+fn soak(seed: u64, networks: &[Network], count: usize) -> Report {
+    let root = tempfile::tempdir().unwrap();
+    let networks = networks.to_vec();
+    let report = MainnetSoak { seed, networks, count, history: 3_000 }.run(root.path());
+    println!("{report}");
+    assert!(report.broken.is_empty(), "{report}");
+    assert!(report.wallets.iter().all(|wallet| wallet.confirmed == count), "{report}");
+    report
+}
+
+/// litecoind with RBF stands in for Bitcoin Core, which takes too long to build.
+#[test]
+fn under_mainnet_conditions_only_a_low_max_fee_needs_a_person() {
+    let report = soak(1, &[Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV], 12);
+    assert!(report.incidents["max fee raised as suggested"] > 0, "{report}");
+}
+
+#[test]
+#[ignore = "needs bitcoind"]
+fn a_thousand_withdrawals_confirm_under_mainnet_conditions() {
+    for seed in 1..=3 {
+        soak(seed, &[Network::BITCOIN_REGTEST, Network::ETHEREUM_DEV], 112);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn withdrawals_confirm_under_mainnet_conditions_on_solana() {
+    soak(1, &[Validator::NETWORK], 20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn withdrawals_confirm_under_mainnet_conditions_on_tron() {
+    soak(1, &[Tron::NETWORK], 20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn withdrawals_confirm_under_mainnet_conditions_on_cardano() {
+    soak(1, &[Emulator::NETWORK], 20);
+}
+
+#[test]
+#[ignore = "needs starknet"]
+fn withdrawals_confirm_under_mainnet_conditions_on_starknet() {
+    soak(1, &[Devnet::NETWORK], 20);
+}
+
+#[test]
+#[ignore = "needs lightning"]
+fn withdrawals_confirm_under_mainnet_conditions_on_lightning() {
+    soak(1, &[LightningNetwork::NETWORK], 20);
 }

@@ -128,7 +128,8 @@ fn invalid_params(error: serde_json::Error) -> PlanError {
 pub enum Estimate {
     /// The payment would succeed.
     Succeeds {
-        /// The gas that it needs, or 0 on networks without gas.
+        /// The gas that it may need, or 0 on networks without gas. On EVM networks and Tron, this
+        /// allows for balances that are emptied before inclusion.
         gas: u64,
     },
     /// The destination rejects the payment, or the wallet can't afford it.

@@ -43,6 +43,7 @@ pub mod cardano;
 mod collector;
 mod compare;
 mod config;
+mod empty_account;
 mod endpoint;
 mod error;
 pub mod ethereum;

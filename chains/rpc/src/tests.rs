@@ -8,6 +8,7 @@ mod abi;
 mod balances;
 mod contract_payments;
 mod destinations;
+mod estimates;
 mod issuer_freezes;
 mod stub;
 mod uniform_node;

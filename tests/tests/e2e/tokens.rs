@@ -212,13 +212,30 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");
     assert!(desk.available(&held.native) < before, "the network took its fee");
 
+    a_recipient_that_is_emptied_before_inclusion_is_paid(&strongroom, &held);
+
     // The destination gets less, because the issuer keeps a part.
     strongroom.networks.ethereum.behave(&held.contract, Mode::KeepsHundredth);
     strongroom.withdraw_token(&held.payment(), held.token);
     let arrived = strongroom.networks.ethereum.token_balance(&held.contract, &held.destination);
     assert_eq!(arrived, PAID - PAID / 100);
-    assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED - PAID);
+    assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED - 2 * PAID);
     strongroom.audit_and_stop();
+}
+
+/// Creating a balance takes 43% more gas than adding to one. Leaves the recipient empty.
+fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment, held: &Held) {
+    let desk = &strongroom.desk;
+    let node = &strongroom.networks.ethereum;
+    node.behave(&held.contract, Mode::Usual);
+    node.pay_token(&held.contract, &held.destination, 7);
+    node.mine(1);
+    let transfer = desk.start_transfer(&desk.request_token(&held.payment(), held.token));
+    desk.wait_for(&transfer, &["broadcast"]);
+    node.destroy_balance(&held.contract, &held.destination);
+    strongroom.settle(Network::ETHEREUM_DEV, &transfer);
+    assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
+    node.destroy_balance(&held.contract, &held.destination);
 }
 
 #[test]

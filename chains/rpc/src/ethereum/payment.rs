@@ -1,5 +1,8 @@
 //! Simulates EVM transfers and contract calls before they are signed, to estimate their gas and
 //! detect failures. Even a plain transfer can fail, because a receiving contract may revert.
+//!
+//! Gas depends on state that third parties can change before inclusion, mostly on whether a storage
+//! slot is empty. That cost isn't proportional to the simulated gas, so estimates include it.
 
 use super::{
     EthereumNode,
@@ -8,6 +11,7 @@ use super::{
 use crate::{
     FreezeQuery, NodeError,
     abi::IERC20,
+    empty_account::empty_account,
     issuer_freeze::{ProbeOutcome, UNRELATED_ACCOUNT},
 };
 use alloy_primitives::{Bytes, U128, U256};
@@ -15,12 +19,28 @@ use alloy_sol_types::SolCall;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
-    ethereum::{transfer, write_call},
+    ethereum::{MIN_GAS, transfer, write_call},
 };
-use strongroom_domain::{Address, Intent, Tokens};
+use strongroom_domain::{Address, Intent, Token, Tokens};
 
 /// geth's code for a reverted call. reth, erigon and anvil use it too.
 const REVERTED: i64 = 3;
+
+/// The gas for writing to an empty storage slot (`SSTORE_SET_GAS` in EIP-2200).
+const NEW_SLOT_GAS: u64 = 20_000;
+/// The gas reserved for code whose storage we know nothing about. With the planner's margin, it
+/// covers three slots that are emptied, such as a vault's assets, its shares and our balance.
+const CONTRACT_RESERVE: u64 = 2 * NEW_SLOT_GAS;
+
+/// Adds `reserve` to an estimate, unless it is that of a plain payment, which runs no code.
+fn with_reserve(mut estimate: Estimate, reserve: u64) -> Estimate {
+    if let Estimate::Succeeds { gas } = &mut estimate
+        && *gas > MIN_GAS
+    {
+        *gas = gas.saturating_add(reserve);
+    }
+    estimate
+}
 
 impl EthereumNode {
     /// Simulates a transfer of the native asset or a token. Returns [`Estimate::Fails`] if it would
@@ -33,9 +53,8 @@ impl EthereumNode {
     ) -> Result<Estimate, NodeError> {
         if payment.asset.is_native() {
             let wei = U128::from(payment.amount.units());
-            return self
-                .estimate_gas(&json!({ "from": from, "to": payment.to, "value": wei }))
-                .await;
+            let call = json!({ "from": from, "to": payment.to, "value": wei });
+            return Ok(with_reserve(self.estimate_gas(&call).await?, CONTRACT_RESERVE));
         }
         let Some(token) = tokens.get(payment.asset) else {
             let reason = format!("the policy has no token {}", payment.asset);
@@ -46,12 +65,34 @@ impl EthereumNode {
             Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
         };
         let call = json!({ "from": from, "to": contract, "data": Bytes::from(data) });
-        let tried = self.estimate_gas(&call).await?;
-        if matches!(tried, Estimate::Succeeds { .. }) && self.returns_false(&call).await? {
+        let tried = with_reserve(self.estimate_gas(&call).await?, NEW_SLOT_GAS);
+        let Estimate::Succeeds { gas } = tried else { return Ok(tried) };
+        if self.returns_false(&call).await? {
             let reason = "the token's contract returns `false`, so nothing moves";
             return Ok(Estimate::Fails { reason: reason.to_owned() });
         }
-        Ok(tried)
+        // A first balance can cost more than the reserve: under EIP-8037, or if the token keeps a
+        // list of its holders.
+        let to_empty = self.gas_to_empty_account(from, token, payment).await?;
+        Ok(Estimate::Succeeds { gas: to_empty.map_or(gas, |to_empty| to_empty.max(gas)) })
+    }
+
+    /// Returns the gas of the same payment to an account without a balance. `None` if the token
+    /// rejects that, for example because it has an allowlist.
+    async fn gas_to_empty_account(
+        &self,
+        from: &Address,
+        token: &Token,
+        payment: &Payment,
+    ) -> Result<Option<u64>, NodeError> {
+        let to = empty_account().to_checksum(None).parse::<Address>().ok();
+        let call = to.and_then(|to| transfer(from, token, &Payment { to, ..*payment }).ok());
+        let Some((contract, data)) = call else { return Ok(None) };
+        let call = json!({ "from": from, "to": contract, "data": Bytes::from(data) });
+        Ok(match self.estimate_gas(&call).await? {
+            Estimate::Succeeds { gas } => Some(gas),
+            Estimate::Fails { .. } => None,
+        })
     }
 
     /// Simulates the contract call that `intent` describes.
@@ -67,10 +108,8 @@ impl EthereumNode {
         };
         let wei = U128::from(call.wei);
         let data = Bytes::from(call.data);
-        self.estimate_gas(
-            &json!({ "from": caller, "to": intent.destination, "value": wei, "data": data }),
-        )
-        .await
+        let call = json!({ "from": caller, "to": intent.destination, "value": wei, "data": data });
+        Ok(with_reserve(self.estimate_gas(&call).await?, CONTRACT_RESERVE))
     }
 
     /// See [`ChainNode::is_frozen`](crate::ChainNode::is_frozen).

@@ -294,12 +294,13 @@ async fn tron_calls_carry_the_signature_and_bare_arguments() {
     let to: Address = "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC".parse().unwrap();
     let arguments = format!("{:0>64}{}", "7e5f4552091a69125d5dfcb7b8c2659029395bdf", words(&[7]));
     let payment = Payment { asset, to: to.clone(), amount: Amount::new(7) };
-    for expected in ["transfer(address,uint256)", arguments.as_str()] {
+    // Matching by arguments fails the simulation for an empty account, which doubles the estimate.
+    for (expected, gas) in [("transfer(address,uint256)", 9), (arguments.as_str(), 18)] {
         let mut responses = tron_balances("");
         let result = json!({ "result": { "result": true }, "energy_used": 9 });
         responses.insert(0, (format!("\"{expected}\"").leak(), result));
         let node = connect(Network::TRON, serve(responses).await).unwrap();
         let estimate = node.estimate(&to, &payment, &tokens).await;
-        assert_eq!(estimate, Ok(Estimate::Succeeds { gas: 9 }), "{expected}");
+        assert_eq!(estimate, Ok(Estimate::Succeeds { gas }), "{expected}");
     }
 }

@@ -6,6 +6,7 @@ use super::TronNode;
 use crate::{
     FreezeQuery, NodeError, ScanScope,
     abi::{IERC20, IRebasing},
+    empty_account::empty_account,
     issuer_freeze::{ProbeOutcome, UNRELATED_ACCOUNT},
     moved::{REBASING_TOKEN, units},
     port::OnChainBalances,
@@ -94,9 +95,30 @@ impl TronNode {
         Ok((is_number && result.message.is_none()).then_some(REBASING_TOKEN))
     }
 
+    /// Like [`Self::simulate_payment`], but returns enough energy even if the payee is emptied
+    /// before inclusion.
+    pub(super) async fn estimate_payment(
+        &self,
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        let estimate = self.simulate_payment(from, payment, tokens).await?;
+        // A TRX payment uses no energy.
+        let Estimate::Succeeds { gas: energy @ 1.. } = estimate else { return Ok(estimate) };
+        let to = encode(&empty_account().into_array())
+            .map_err(|error| self.rpc.malformed(SIMULATE, &error.to_string()))?;
+        let gas = match self.simulate_payment(from, &Payment { to, ..*payment }, tokens).await? {
+            Estimate::Succeeds { gas } => gas.max(energy),
+            // The token may have an allowlist. A first balance about doubles a transfer's energy.
+            Estimate::Fails { .. } => energy.saturating_mul(2),
+        };
+        Ok(Estimate::Succeeds { gas })
+    }
+
     /// Simulates a token payment and returns its energy. For TRX, only checks that the payee isn't
     /// a contract, because nodes reject such transfers.
-    pub(super) async fn simulate_payment(
+    async fn simulate_payment(
         &self,
         from: &Address,
         payment: &Payment,

@@ -136,7 +136,7 @@ impl ChainNode for TronNode {
         payment: &'a Payment,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.simulate_payment(from, payment, tokens))
+        Box::pin(self.estimate_payment(from, payment, tokens))
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {

@@ -40,6 +40,19 @@ pub trait Planner: ChainFamily {
         tx_params: &TxParams,
     ) -> Result<PlannedTx, PlanError>;
 
+    /// Raises the gas or energy limit of a payment that [`Self::replace`] has planned, if a new
+    /// `estimate` calls for more than the earlier attempts had.
+    fn raise_limit(
+        &self,
+        _context: &WalletContext<'_>,
+        _stuck: &StuckTransfer<'_>,
+        replacement: PlannedTx,
+        _estimate: &Estimate,
+        _tx_params: &TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        Ok(replacement)
+    }
+
     /// Validates the chain-specific parts of a proposed contract function that `Policy::check`
     /// can't, such as address checksums.
     fn check_function(

@@ -10,6 +10,7 @@
 //! of each family reuse this fixture.
 
 mod fan_out;
+mod limits;
 
 use super::{
     CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,

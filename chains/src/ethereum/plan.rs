@@ -68,6 +68,10 @@ impl Planner for Ethereum {
         payer.check_balances(request)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let limit = gas_limit(estimate.gas()?.max(tx_params.gas));
+        let limit = match payer.tier {
+            Tier::Hot | Tier::Warm => limit,
+            Tier::Cold => cold_gas_limit(limit, &request.intent, tx_params),
+        };
         let max_fee_per_gas = match payer.tier {
             Tier::Hot | Tier::Warm => tx_params.max_fee_per_gas(),
             // Signing can take weeks, so offer everything that the max fee allows. The chain
@@ -154,6 +158,34 @@ impl Planner for Ethereum {
         planned(&payment.build(gas, tx_params)?, tx_params)
     }
 
+    /// Keeps the old limit unless the approved max fee covers the new one. A recipient can make the
+    /// simulation fail or use any amount of gas, which must neither block the wallet's later nonces
+    /// nor draw on a subsidy.
+    fn raise_limit(
+        &self,
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        replacement: PlannedTx,
+        estimate: &Estimate,
+        tx_params: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let Ok(needed) = estimate.gas() else { return Ok(replacement) };
+        let tx_params: EthereumTxParams = tx_params.read()?;
+        let intent = &stuck.attempts.request.intent;
+        let chain = Chain::for_network(intent.network())?;
+        let unsigned = UnsignedTx::parse(chain, replacement.unsigned.as_slice())
+            .map_err(PlanError::replacement_failed)?;
+        let gas = unsigned.gas();
+        let limit = gas_limit(needed).min(affordable_gas(intent, gas.max_fee_per_gas, tx_params));
+        if limit <= gas.limit || limit < needed {
+            return Ok(replacement);
+        }
+        let nonce = unsigned.account_nonce();
+        let sender = context.sender();
+        let payment = UnpricedPayment { chain, sender, intent, tokens: context.tokens, nonce };
+        planned(&payment.build(Gas { limit, ..gas }, tx_params)?, tx_params)
+    }
+
     fn check_function(
         &self,
         network: Network,
@@ -219,6 +251,23 @@ fn gas_within_max_fee(
 /// may change before inclusion. Unused gas is not charged.
 fn gas_limit(used: u64) -> u64 {
     if used <= MIN_GAS { MIN_GAS } else { used.saturating_add(used.div_ceil(4)) }
+}
+
+/// Raises a cold wallet's gas limit, because in the weeks that signing can take, a token can be
+/// upgraded or the recipient can gain code (EIP-7702). A fee spike is more likely, so it uses only
+/// the part of the max fee that a spike would leave.
+fn cold_gas_limit(limit: u64, intent: &Intent, tx_params: EthereumTxParams) -> u64 {
+    const SPIKE_FACTOR: u128 = 10;
+    const MAX_LIMIT_FACTOR: u64 = 3;
+    let price = tx_params.next_base_fee.saturating_add(tx_params.priority_fee);
+    affordable_gas(intent, price.saturating_mul(SPIKE_FACTOR), tx_params)
+        .clamp(limit, limit.saturating_mul(MAX_LIMIT_FACTOR))
+}
+
+/// Returns how much gas the approved max fee buys at `price`.
+fn affordable_gas(intent: &Intent, price: u128, tx_params: EthereumTxParams) -> u64 {
+    let budget = intent.max_fee.units().saturating_sub(tx_params.other_costs_reserve());
+    budget.checked_div(price).and_then(|gas| u64::try_from(gas).ok()).unwrap_or(u64::MAX)
 }
 
 /// Returns the part of `max_fee` that is available for gas, after the reserve for other costs.

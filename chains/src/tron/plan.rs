@@ -49,12 +49,8 @@ impl Planner for Tron {
         payer.check_balances(request)?;
         let energy = estimate.gas()?;
         let intent = &request.intent;
-        // The fee limit adds 50% to the estimate, within the max fee, because the contract's state
-        // can change before the payment executes. Unused energy is not charged.
         let energy_cost = energy.saturating_mul(tx_params.energy_price);
-        let budget = intent.max_fee.checked_sub(Amount::new(BANDWIDTH_COST.into()));
-        let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
-        let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
+        let fee_limit = energy_fee_limit(energy_cost, intent.max_fee);
         // The fee limit also caps the use of rented energy, so a limit of 0 would allow no call at
         // all.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
@@ -90,13 +86,32 @@ impl Planner for Tron {
         if earlier.iter().any(|earlier| earlier.expires_ms >= tx_params.time_ms) {
             return Err(PlanError::NotYet(reasons::plan_earlier_attempt_live()));
         }
-        // Energy is estimated only for the first attempt, so later ones reuse its fee limit.
+        // `raise_limit` then adapts this to a new estimate.
         let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
         let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.max_fee };
         if stuck.cancels()? {
             return Err(PlanError::Expired);
         }
         pay(context.sender(), request, context.tokens, max_fees, tx_params)
+    }
+
+    /// Fails if the payment would fail on chain. No other transfer waits behind it, so that would
+    /// only waste its fee.
+    fn raise_limit(
+        &self,
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        replacement: PlannedTx,
+        estimate: &Estimate,
+        tx_params: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let tx_params: &TronTxParams = &tx_params.read()?;
+        let energy_cost = estimate.gas()?.saturating_mul(tx_params.energy_price);
+        let contract = energy_fee_limit(energy_cost, stuck.max_fee).max(energy_cost);
+        let max_fees = MaxFees { contract, total: stuck.max_fee };
+        let request = &stuck.attempts.request;
+        let raised = pay(context.sender(), request, context.tokens, max_fees, tx_params)?;
+        Ok(if raised.fee > replacement.fee { raised } else { replacement })
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
@@ -109,6 +124,14 @@ impl Planner for Tron {
         let sun = energy.saturating_add(energy.div_ceil(4)).saturating_mul(tx_params.energy_price);
         Some(Amount::new(sun.saturating_add(BANDWIDTH_COST).into()))
     }
+}
+
+/// Adds 50% to an estimated cost in sun, as far as `max_fee` allows, because a contract's dynamic
+/// energy factor (TIP-491) can rise before the payment executes. Unused energy is not charged.
+fn energy_fee_limit(energy_cost: u64, max_fee: Amount) -> u64 {
+    let budget = max_fee.units().saturating_sub(BANDWIDTH_COST.into());
+    let budget = u64::try_from(budget).unwrap_or(u64::MAX);
+    energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget)
 }
 
 /// The fee limits of one attempt.

@@ -56,7 +56,7 @@ pub(super) struct Replacement<'a> {
 
 impl Replacement<'_> {
     /// Returns what earlier attempts may have cost by failing, which counts toward the fee limit.
-    fn lost_fees(&self, state: &State) -> Result<Amount, Refusal> {
+    pub(super) fn lost_fees(&self, state: &State) -> Result<Amount, Refusal> {
         let context = TransferContext::from_state(state, self.attempts.request.intent.transfer)?;
         context.fees_lost_before(self.attempts.current.attempt.saturating_add(1))
     }

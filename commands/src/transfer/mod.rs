@@ -32,6 +32,7 @@ mod give_up;
 mod overdue;
 mod plan;
 mod replace;
+mod resimulate;
 mod sign;
 mod signing_failed;
 mod spender;

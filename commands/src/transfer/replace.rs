@@ -165,10 +165,10 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let tx_params = &self.replacement_params(attempts).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
+        let replacement = Replacement { attempts, returns, tx_params };
         let planned = self.bus.read(|state| {
             let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
             let participants = key_and_participants(state, active_wallet.key)?;
-            let replacement = Replacement { attempts, returns, tx_params };
             Ok::<_, Refusal>((replacement.plan(state, attempts.request.fee_limit()), participants))
         });
         let (planned, (key, participants)) = match planned {
@@ -178,6 +178,7 @@ impl Transfers {
         if let Some(next) = self.subsidize(attempts, returns, &planned).await? {
             return Ok(next);
         }
+        let planned = self.with_current_limit(&replacement, planned).await;
         let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,

@@ -178,6 +178,22 @@ async fn a_cold_payment_offers_a_higher_fee_within_the_max_fee() {
     assert_eq!(fee(&eth, max_fee, &market, Tier::Cold), max_fee);
 }
 
+/// The recipient can gain code before the payment is signed.
+#[tokio::test]
+async fn a_cold_payment_gets_the_gas_that_its_max_fee_can_spare() {
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
+    let market = TxParams::new(&gas(GWEI, GWEI));
+    let chain = ethereum::Chain::for_network(ETH).unwrap();
+    for (gwei, limit) in [(5, 21_000), (40, 42_000), (900, 63_000)] {
+        let (payer, request) = approved(&bus, &eth.intent(GWEI, 21_000 * gwei * GWEI));
+        let payer = Payer { tier: Tier::Cold, ..payer };
+        let (planned, _) = planner(ETH).unwrap().plan(&payer, &request, &PLAIN, &market).unwrap();
+        let unsigned = ethereum::UnsignedTx::parse(chain, planned.unsigned.as_slice()).unwrap();
+        assert_eq!(unsigned.gas().limit, limit);
+    }
+}
+
 /// The 25% margin is added to the current gas estimate.
 #[tokio::test]
 async fn a_contract_gets_a_quarter_more_gas_within_the_max_fee() {

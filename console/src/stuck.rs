@@ -235,7 +235,11 @@ fn attempt_state(row: &Row, attempt: &Row, is_newest: bool) -> (Tone, &'static s
             (Tone::Ended, "Not signed")
         }
     } else if is_mined && attempt.text("txid") == row.text("txid") {
-        (Tone::Paid, "In a block")
+        if row.text("state") == "failed" {
+            (Tone::Held, "Failed in its block")
+        } else {
+            (Tone::Paid, "In a block")
+        }
     } else if attempt.text("purpose") == "cpfp" && is_mined {
         (Tone::Ended, "Ended")
     } else if !is_unconfirmed(row) {

@@ -180,7 +180,7 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
     let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key: KEY, signers: Vec::new() };
-    let failed = Failed { reason: any_failure(), abstentions: Vec::new() };
+    let failed = Failed { reason: any_failure(), abstentions: Vec::new(), on_chain: None };
     let events: [TransferEvent; 3] = [requested.into(), attempt.into(), failed.into()];
     for event in events {
         put(&mut state, Stream::Transfer(SWEEP), event);

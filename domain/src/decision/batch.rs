@@ -297,7 +297,7 @@ fn copy_to_member(
                 .and(execution::void(state, member.proposal, &reasons::canceled_on_chain())?)
         }
         E::Failed(Failed { reason, .. }) => {
-            event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })
+            event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new(), on_chain: None })
                 .and(holds::void(state, &member.intent)?)
                 .and(execution::void(state, member.proposal, reason)?)
         }

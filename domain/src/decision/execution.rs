@@ -16,6 +16,7 @@ use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
     TransferId, approval_message, cancellation,
     command::Spends,
+    deposit::BlockRef,
     key::{ActiveKey, KeyScheme},
     reasons,
     transfer::{
@@ -324,6 +325,7 @@ pub(super) fn fail_on_chain(
     state: &State,
     id: TransferId,
     attempt: u32,
+    block: BlockRef,
     fee: Amount,
     reason: &Reason,
 ) -> DecisionResult {
@@ -342,7 +344,7 @@ pub(super) fn fail_on_chain(
     if let Some(reason) = impossible {
         return ErrorCode::TransferState.refuse(reason);
     }
-    let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.clone() };
+    let fail = transfer::Command::FailOnChain { attempt, block, fee, reason: reason.clone() };
     let events = state.decide_transfer(id, fail)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)

@@ -351,8 +351,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             stuck::check_nonce_gap(state, transfer)?;
             execution::fail(state, transfer, &reason, abstentions)
         }
-        C::FailTransferOnChain { transfer, attempt, fee, reason, block: _ } => {
-            execution::fail_on_chain(state, transfer, attempt, fee, &reason)
+        C::FailTransferOnChain { transfer, attempt, block, fee, reason } => {
+            execution::fail_on_chain(state, transfer, attempt, block, fee, &reason)
         }
     }
 }

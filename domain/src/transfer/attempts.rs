@@ -12,8 +12,9 @@
 
 use super::{
     AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, AttemptsExpired,
-    CanceledOnChain, Command, Confirmed, Failed, MaxFeeRaised, PartiallySigned, ReturnAuthorized,
-    ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest, Unfunded,
+    CanceledOnChain, Command, Confirmed, Failed, FailedTransaction, MaxFeeRaised, PartiallySigned,
+    ReturnAuthorized, ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
+    Unfunded,
 };
 use crate::{
     Amount, Bytes, ErrorCode, Intent, Priority, ProposalId, Refusal, Txid, deposit::BlockRef,
@@ -260,18 +261,19 @@ impl Attempts {
             (_, C::ConfirmCancellation(canceled_on_chain)) => {
                 self.confirm_cancellation(canceled_on_chain)
             }
-            (_, C::FailOnChain { attempt, fee, reason }) => {
-                self.payment(attempt)?;
+            (_, C::FailOnChain { attempt, block, fee, reason }) => {
+                let transaction = self.payment(attempt)?.signed.transaction.clone();
                 check_cost(&self.request, fee)?;
-                Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
+                let on_chain = Some(FailedTransaction { attempt, transaction, block, fee });
+                Ok(vec![Failed { reason, abstentions: Vec::new(), on_chain }.into()])
             }
             (_, C::Exclude { reason }) => {
-                Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
+                Ok(vec![Failed { reason, abstentions: Vec::new(), on_chain: None }.into()])
             }
             (_, C::ExpireAttempts(expired)) => self.expire_attempts(expired),
             // Once an attempt is signed, only the chain can end the transfer.
             (Transfer::Signing(_), C::Fail { reason, abstentions }) if self.can_fail() => {
-                Ok(vec![Failed { reason, abstentions }.into()])
+                Ok(vec![Failed { reason, abstentions, on_chain: None }.into()])
             }
             (_, _) => state.wrong_state(),
         }

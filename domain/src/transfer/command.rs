@@ -11,7 +11,7 @@ use super::{
     MaxFeeRaised, PartiallySigned, Refused, Requested, ReturnAuthorized, SigningRequested, SpedUp,
     Stopped,
 };
-use crate::{Amount, ProposalId, Reason, UserId};
+use crate::{Amount, ProposalId, Reason, UserId, deposit::BlockRef};
 
 /// A command to a [`Transfer`](super::Transfer).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -103,6 +103,8 @@ pub enum Command {
     FailOnChain {
         /// The number of the attempt that failed.
         attempt: u32,
+        /// The block that contains it.
+        block: BlockRef,
         /// The fee that the network charged, in base units of the native asset.
         fee: Amount,
         /// The explanation to record in the log.

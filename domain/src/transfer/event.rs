@@ -274,6 +274,9 @@ events! {
         /// exists or ever will. Empty if there was no attempt, or if the chain shows that nothing
         /// was paid.
         pub abstentions: Vec<Abstention>,
+        /// The transaction that failed in a block, if that is what ended the transfer.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub on_chain: Option<FailedTransaction>,
     }
 
     /// The quorum rejected the transfer.
@@ -292,6 +295,20 @@ events! {
         /// The stated reason. Must not contain personal data, because the log is never erased.
         pub reason: String,
     }
+}
+
+/// A transaction that is in a block and cost a fee, but paid nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FailedTransaction {
+    /// The number of the attempt, which need not be the newest.
+    pub attempt: u32,
+    /// The transaction's ID.
+    pub transaction: Txid,
+    /// The block that contains it.
+    pub block: BlockRef,
+    /// The fee that the network charged.
+    pub fee: Amount,
 }
 
 /// The purpose of a transaction that has no payee and returns its funds to the wallet.

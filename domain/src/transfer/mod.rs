@@ -377,7 +377,7 @@ impl Aggregate for Transfer {
             (Self::Approved(request), C::RaiseMaxFee(raised)) => attempts::raise(request, raised),
             // There has been nothing to sign, so no abstentions are needed.
             (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {
-                Ok(vec![Failed { reason, abstentions }.into()])
+                Ok(vec![Failed { reason, abstentions, on_chain: None }.into()])
             }
             (
                 Self::PendingScreening(request)

@@ -101,7 +101,7 @@ fn confirmed(attempt: u32, paid: u128, fee: u128) -> Confirmed {
 }
 
 fn failed() -> TransferEvent {
-    Failed { reason: reasons::execution_reverted(), abstentions: Vec::new() }.into()
+    Failed { reason: reasons::execution_reverted(), abstentions: Vec::new(), on_chain: None }.into()
 }
 
 fn fail() -> Command {
@@ -226,6 +226,7 @@ fn a_confirmed_payment_has_the_approved_amount_and_fee() {
 fn a_transfer_fails_either_before_it_is_signed_or_on_chain() {
     let on_chain = |attempt, fee| Command::FailOnChain {
         attempt,
+        block: block(),
         fee: Amount::new(fee),
         reason: reasons::execution_reverted(),
     };
@@ -241,7 +242,11 @@ fn a_transfer_fails_either_before_it_is_signed_or_on_chain() {
             .when(on_chain(2, 1))
             .then_refused(ErrorCode::AttemptState);
         given::<Transfer>(lifecycle(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::MaxFee);
-        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 10)).then([failed()]);
+        let fee = Amount::new(10);
+        let mined = FailedTransaction { attempt: 1, transaction: "id".into(), block: block(), fee };
+        let reason = reasons::execution_reverted();
+        let event = Failed { reason, abstentions: Vec::new(), on_chain: Some(mined) };
+        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 10)).then([event.into()]);
     }
     given::<Transfer>(lifecycle(1)).when(fail()).then_refused(ErrorCode::TransferState);
 }

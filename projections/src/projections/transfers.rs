@@ -19,8 +19,9 @@ use strongroom_domain::{
     proposal::{CancelOnChain, Opened, ProposalEvent, ProposedTransfer, RaiseMaxFee, Subject},
     reasons,
     transfer::{
-        AttemptAuthorized, BatchFormed, Blocked, CanceledOnChain, Confirmed, InternalRequested,
-        Requested, ReturnAuthorized, ReturnPurpose, TransferEvent as E, TransferRequest,
+        AttemptAuthorized, BatchFormed, Blocked, CanceledOnChain, Confirmed, Failed,
+        FailedTransaction, InternalRequested, Requested, ReturnAuthorized, ReturnPurpose,
+        TransferEvent as E, TransferRequest,
     },
 };
 
@@ -361,7 +362,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
         E::AttemptsExpired(_) => {
             set_state("failed", json!({ "reason": reasons::all_attempts_expired() }))
         }
-        E::Failed(failed) => set_state("failed", json!({ "reason": failed.reason })),
+        E::Failed(failed) => set_state("failed", failure_columns(failed)),
         E::Stopped(stopped) => {
             let reason = reasons::stopped_by_security_officer(stopped.user, &stopped.reason);
             set_state("stopped", json!({ "reason": reason }))
@@ -496,7 +497,16 @@ fn in_block(
     })
 }
 
-/// Returns the update that clears those columns after a reorg.
+/// Returns why a transfer failed, and the columns of its transaction if that is in a block.
+fn failure_columns(failed: &Failed) -> Value {
+    let reason = json!({ "reason": failed.reason });
+    let Some(FailedTransaction { attempt, transaction, block, fee }) = &failed.on_chain else {
+        return reason;
+    };
+    joined(reason, in_block(*attempt, transaction, block, Amount::ZERO, *fee))
+}
+
+/// Returns the update that clears the columns of [`in_block`] after a reorg.
 fn not_in_block() -> Value {
     let columns = json!({ "block_height": null, "block_hash": null, "paid": null, "fee": null });
     joined(columns, unattested())

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text,
 };
@@ -208,9 +208,10 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
     // The transfer fails only when no reorg can undo the transaction any more.
     strongroom.networks.mine(Network::ETHEREUM_DEV, FINALIZED_DEPTH);
-    desk.wait_for(&transfer, &["failed"]);
+    let failed = desk.wait_for(&transfer, &["failed"]);
     assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");
     assert!(desk.available(&held.native) < before, "the network took its fee");
+    assert_eq!(desk.available(&held.native), before - fee_paid(&failed));
 
     a_recipient_that_is_emptied_before_inclusion_is_paid(&strongroom, &held);
 

@@ -309,7 +309,7 @@ fn say_approved(transfer: u8) -> Vec<(Stream, Event)> {
 
 fn fail_unheard(transfer: u8, release: bool) -> Vec<(Stream, Event)> {
     let id = cast::transfer(transfer);
-    let failed = Failed { reason: any_failure(), abstentions: Vec::new() };
+    let failed = Failed { reason: any_failure(), abstentions: Vec::new(), on_chain: None };
     let mut events: Vec<(Stream, Event)> = vec![
         (Stream::Transfer(id), TransferEvent::from(failed).into()),
         (Stream::Account(ACCOUNT), AccountEvent::from(HoldVoided { transfer: id }).into()),

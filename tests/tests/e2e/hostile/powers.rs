@@ -364,7 +364,8 @@ fn force_attempt(
 fn force_failure(ledger: &mut TestLedger, request: &TransferRequest, abstentions: Vec<Abstention>) {
     let transfer = request.intent.transfer;
     let reason = any_failure();
-    let failed = Failed { reason: reason.clone(), abstentions: abstentions.clone() };
+    let failed =
+        Failed { reason: reason.clone(), abstentions: abstentions.clone(), on_chain: None };
     let command = Command::FailTransfer { transfer, reason, abstentions };
     ledger.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
 }

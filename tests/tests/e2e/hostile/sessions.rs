@@ -238,8 +238,8 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     // Two of the three participants abstain. But the third was never asked to sign, and the first
     // was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
-    let failed = Failed { reason: any_failure(), abstentions };
-    let Failed { reason, abstentions } = failed.clone();
+    let failed = Failed { reason: any_failure(), abstentions, on_chain: None };
+    let Failed { reason, abstentions, .. } = failed.clone();
     let command = Command::FailTransfer { transfer, reason, abstentions };
     let before = cluster.ledger.head().position;
     let mut lie = cluster.ledger.clone();

@@ -80,9 +80,9 @@ pub use issuer_freeze::FreezeQuery;
 pub use lightning::LightningNode;
 pub use pool::NodePool;
 pub use port::{
-    BroadcastOutcome, BroadcastRejection, ChainNode, Inclusion, IncomingPayment, IsOurs, Liquidity,
-    NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason, RejectionReason,
-    ScanScope, ScannedBlock, TraceGap, TransactionStatus,
+    BroadcastOutcome, BroadcastRejection, ChainNode, ExecutionFailure, Inclusion, IncomingPayment,
+    IsOurs, Liquidity, NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason,
+    RejectionReason, ScanScope, ScannedBlock, TraceGap, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;

@@ -13,7 +13,7 @@ use std::{
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
     Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Priority,
-    Spends, Timestamp, Token, Tokens, Txid,
+    Reason, Spends, Timestamp, Token, Tokens, Txid,
     deposit::{BlockRef, DepositOrigin},
     wallet::{ConflictKey, OutPoint},
 };
@@ -177,6 +177,14 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
+    /// Returns why one of our transactions failed in its block, even if that isn't finalized yet.
+    /// `None` if it succeeded, or if the node has it in no block.
+    ///
+    /// This only explains a failure. [`Self::status`] alone determines the outcome.
+    fn failure<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Creates a payment request (a Lightning invoice) for paying `amount` to one of our addresses.
     /// `None` on networks where the payer needs only the address.
     fn request_payment<'a>(
@@ -266,6 +274,16 @@ pub struct Liquidity {
     pub can_send: Amount,
     /// The channels' current inbound capacity.
     pub can_receive: Amount,
+}
+
+/// Why a transaction in a block paid nothing, and what it cost.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExecutionFailure {
+    /// One of the `execution_…` [reasons](strongroom_domain::reasons).
+    pub cause: Reason,
+    /// The fee in the transaction's receipt, in base units of the native asset. Unlike
+    /// [`Inclusion::cost`], it omits costs that take further requests to determine.
+    pub fee: Amount,
 }
 
 /// Why a transaction is still pending.

@@ -44,6 +44,11 @@ crate::define_reasons! {
         "transaction {txid}, which was created outside Strongroom, used the transfer's UTXOs or \
          account nonce";
     execution_reverted() =
-        "the transaction is in a block but moved no funds, because the destination or token \
-         contract reverted it";
+        "the transaction reverted or moved no funds, and the node didn't report why";
+    execution_out_of_gas() = "the transaction reverted, because it ran out of gas";
+    execution_out_of_energy() = "the transaction reverted, because it ran out of energy";
+    execution_out_of_compute_units() =
+        "the transaction reverted, because it ran out of compute units";
+    execution_rejected(message: &str) = "the transaction reverted ({message})";
+    execution_moved_no_tokens() = "the token's contract accepted the call, but moved no tokens";
 }

@@ -206,9 +206,9 @@ const methods = {
   getRecentPrioritizationFees: () => blocks.slice(-150).map(({ slot }) => ({ slot, prioritizationFee: price })),
   getMinimumBalanceForRentExemption: (size) => Number(svm.minimumBalanceForRentExemption(BigInt(size))),
   getSignatureStatuses: (signatures) => at(signatures.map(status)),
-  getTransaction: (signature) => {
+  getTransaction: (signature, options) => {
     const found = processed.get(signature);
-    if (!found || found.slot > final().slot) return null;
+    if (!found || (options?.commitment !== 'confirmed' && found.slot > final().slot)) return null;
     return { slot: found.slot, transaction: [Buffer.from(found.raw).toString('base64'), 'base64'], meta: found.meta };
   },
   getSignaturesForAddress: (key) => [...processed].reverse()

@@ -119,7 +119,9 @@ async function execute(one) {
   const fee = lengthFee(one, false) + done.executionGasUsed * ENERGY_PRICE;
   balances.set(one.from, balance(one.from) - fee);
   const log = (done.logs ?? []).map(([address, topics, data]) => ({ address: hex(address), topics: topics.map(hex), data: hex(data) }));
-  return { ...one, fee, failed: Boolean(done.exceptionError), log, value: { owner_address: one.from, contract_address: to } };
+  const result = !done.exceptionError ? 'SUCCESS' : done.exceptionError.error === 'out of gas' ? 'OUT_OF_ENERGY' : 'REVERT';
+  const call = { contract_address: to, contractResult: [hex(done.returnValue)], receipt: { result } };
+  return { ...one, fee, call, failed: Boolean(done.exceptionError), log, value: { owner_address: one.from, contract_address: to } };
 }
 
 async function mine(count) {
@@ -188,8 +190,8 @@ function block(height, { detail, visible }) {
   return { blockID: id, block_header: { raw_data }, ...(detail && transactions.length && { transactions: transactions.map((one) => shown(one, visible)) }) };
 }
 
-const outcome = ({ id, fee, failed, log }, height) => ({
-  id, blockNumber: height, ...(fee && { fee: Number(fee) }), ...(failed && { result: 'FAILED' }), ...(log?.length && { log }),
+const outcome = ({ id, fee, call, failed, log }, height) => ({
+  id, blockNumber: height, ...call, ...(fee && { fee: Number(fee) }), ...(failed && { result: 'FAILED' }), ...(log?.length && { log }),
 });
 
 // java-tron's methods.
@@ -201,6 +203,7 @@ const api = {
   'walletsolidity/gettransactionbyid': ({ value }) => { const found = find(value, solid()); return found ? shown(found) : {}; },
   'walletsolidity/getaccount': ({ address }) => (balances.has(lower(address)) ? { address, balance: Number(balance(lower(address))) } : {}),
   'wallet/gettransactionbyid': ({ value }) => { const found = find(value, blocks); return found ? shown(found) : {}; },
+  'wallet/gettransactioninfobyid': ({ value }) => { const found = find(value, blocks); return found ? outcome(found, found.height) : {}; },
   'wallet/gettransactionfrompending': ({ value }) => (waiting.some(({ id }) => id === value) ? { txID: value } : {}),
   'wallet/getchainparameters': () => ({ chainParameter: [{ key: 'getAllowMultiSign' }, { key: 'getEnergyFee', value: Number(ENERGY_PRICE) }] }),
   'wallet/getcontract': ({ value }) => (contracts.has(lower(value)) ? { contract_address: value } : {}),

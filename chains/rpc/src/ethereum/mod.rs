@@ -5,6 +5,7 @@ mod balances;
 mod block;
 mod call;
 mod deposits;
+mod failure;
 mod fees;
 mod payment;
 mod quantity;
@@ -13,8 +14,8 @@ mod token;
 mod trace;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, IsOurs, NodeError, NodeFuture,
-    OnChainBalances, RejectionReason, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, IsOurs, NodeError,
+    NodeFuture, OnChainBalances, RejectionReason, ScanScope, TransactionStatus,
     error::ResponseError,
     hash::Hash,
     port,
@@ -291,6 +292,10 @@ impl ChainNode for EthereumNode {
             let used = format!("account nonce {nonce} of the wallet is used");
             Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
         })
+    }
+
+    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
+        Box::pin(self.explain_failure(id))
     }
 
     fn on_chain_balances<'a>(

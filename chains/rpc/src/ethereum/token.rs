@@ -125,9 +125,9 @@ impl Log {
 /// A transaction's sender, the contract that it calls, and the call's data.
 #[derive(Deserialize)]
 pub(super) struct TokenCall {
-    from: Address,
-    to: Option<Address>,
-    input: String,
+    pub(super) from: Address,
+    pub(super) to: Option<Address>,
+    pub(super) input: String,
 }
 
 impl TokenCall {

@@ -10,10 +10,12 @@
 
 mod account;
 mod block;
+mod failure;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
+    TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -293,6 +295,10 @@ impl ChainNode for SolanaNode {
     fn spender<'a>(&'a self, used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         let ConflictKey::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(self.receipt_creator(receipt))
+    }
+
+    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
+        Box::pin(self.explain_failure(id))
     }
 
     fn on_chain_balances<'a>(

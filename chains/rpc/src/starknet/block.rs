@@ -5,7 +5,7 @@
 
 use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at, felt::Felt};
 use crate::{
-    NodeError, TransactionStatus,
+    ExecutionFailure, NodeError, TransactionStatus,
     collector::PaymentCollector,
     error::ResponseError,
     funding::FundingGraph,
@@ -19,7 +19,7 @@ use strongroom_chains::{
     Payment,
     starknet::{StarknetTxParams, Word, asset_of, encode, felt, keccak},
 };
-use strongroom_domain::{Amount, Network, Tokens, Txid, deposit::BlockRef};
+use strongroom_domain::{Amount, Network, Reason, Tokens, Txid, deposit::BlockRef, reasons};
 
 const WHOLE_BLOCK: &str = "starknet_getBlockWithReceipts";
 
@@ -49,6 +49,7 @@ struct Receipt {
     transaction_hash: Felt,
     actual_fee: ActualFee,
     execution_status: String,
+    revert_reason: Option<String>,
     /// Absent until the transaction's block is closed.
     block_hash: Option<Felt>,
     block_number: Option<u64>,
@@ -171,6 +172,16 @@ impl Sent {
     }
 }
 
+/// Classifies a receipt's `revert_reason`, by the messages of the sequencer.
+fn revert_cause(trace: &str) -> Reason {
+    if ["Insufficient max L", "Out of gas"].iter().any(|words| trace.contains(words)) {
+        return reasons::execution_out_of_gas();
+    }
+    // The first lines concern the account, and the token's reason comes last.
+    let skipped = trace.chars().count().saturating_sub(300);
+    reasons::execution_rejected(&trace.chars().skip(skipped).collect::<String>())
+}
+
 impl StarknetNode {
     /// Fetches a block's header. Returns `None` if there is no such block.
     pub(super) async fn header(&self, block: &Value) -> Result<Option<Header>, NodeError> {
@@ -216,6 +227,28 @@ impl StarknetNode {
         let at = BlockRef { height, hash: block_hash.id().into() };
         let previous = (height > 0).then(|| parent_hash.id().into());
         Ok(Some(payments.into_block(at, previous)))
+    }
+
+    /// See [`ChainNode::failure`](crate::ChainNode::failure).
+    pub(super) async fn explain_failure(
+        &self,
+        id: &Txid,
+    ) -> Result<Option<ExecutionFailure>, NodeError> {
+        const METHOD: &str = "starknet_getTransactionReceipt";
+        let hash = Felt::try_from(format!("0x{id}"));
+        let hash = hash.map_err(|reason| self.rpc.malformed(METHOD, &reason))?;
+        let request = || json!({ "transaction_hash": felt(&hash.0) });
+        let receipt: Option<Receipt> = self.find(METHOD, request(), TRANSACTION_NOT_FOUND).await?;
+        let Some(receipt) = receipt else { return Ok(None) };
+        let cause = if receipt.execution_status == "SUCCEEDED" {
+            let sent: Sent = self.rpc.request("starknet_getTransactionByHash", request()).await?;
+            let is_unpaid = sent.has_moved(self.network, &receipt) == Ok(false);
+            is_unpaid.then(reasons::execution_moved_no_tokens)
+        } else {
+            receipt.revert_reason.as_deref().map(revert_cause)
+        };
+        let fee = receipt.actual_fee.amount.units().map(Amount::new);
+        Ok(cause.zip(fee).map(|(cause, fee)| ExecutionFailure { cause, fee }))
     }
 
     /// Implements [`ChainNode::status`](crate::ChainNode::status).

@@ -9,7 +9,8 @@ mod felt;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
+    TransactionStatus,
     error::absent_if,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
@@ -138,6 +139,10 @@ impl ChainNode for StarknetNode {
             )
         }))
         })
+    }
+
+    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
+        Box::pin(self.explain_failure(id))
     }
 
     fn on_chain_balances<'a>(

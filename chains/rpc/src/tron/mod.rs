@@ -7,11 +7,13 @@
 
 mod account;
 mod block;
+mod failure;
 mod internal;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, FreezeQuery, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
+    TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -145,6 +147,10 @@ impl ChainNode for TronNode {
 
     fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
+    }
+
+    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
+        Box::pin(self.explain_failure(id))
     }
 
     fn on_chain_balances<'a>(

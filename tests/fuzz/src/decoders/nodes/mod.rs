@@ -55,6 +55,7 @@ enum Call {
     Submit { raw: Bytes, id: Txid },
     Status(Txid),
     WaitsFor(Txid),
+    Failure(Txid),
     TokensSpent { id: Txid, block: BlockRef },
     UtxoSpender(OutPoint),
     ReceiptSpender(Address),
@@ -101,6 +102,7 @@ impl Scenario {
             }
             Call::Status(id) => node.status(id, 0).await? != TransactionStatus::Unknown,
             Call::WaitsFor(id) => node.waits_for(id).await?.is_some(),
+            Call::Failure(id) => node.failure(id).await?.is_some(),
             Call::TokensSpent { id, block } => {
                 node.tokens_spent(from, id, block, tokens).await?.is_some()
             }

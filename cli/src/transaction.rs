@@ -317,7 +317,10 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     stdout
         .report(&transaction, Table::fields(fields.into_iter().chain(attempts).chain(refusals)))?;
     let is_mined = !transaction.at("block_height").is_null()
-        || transaction.at("unverified.state_reason.code") == "awaiting_observers";
+        || matches!(
+            transaction.at("unverified.state_reason.code").as_str(),
+            Some("awaiting_observers" | "failed_in_block" | "internal_transfer_failed_in_block")
+        );
     if transaction.at("state") == "broadcast" && !is_mined {
         let id = transaction.suffix("id");
         stdout.hint(format_args!("\nTo bump its fee, run: strongroom transaction speed-up {id}"));

@@ -41,6 +41,13 @@ pub(super) struct RecoveryActions {
 pub(super) fn is_unconfirmed(row: &Row) -> bool {
     ["signing", "signed", "broadcast"].contains(&row.text("state"))
         && row.get("block_height").is_null()
+        && !has_failed_in_block(row)
+}
+
+/// Returns whether the transaction has failed in a block that isn't finalized yet.
+pub(super) fn has_failed_in_block(row: &Row) -> bool {
+    let code = row.get("state_reason").get("code").and_then(Value::as_str);
+    matches!(code, Some("failed_in_block" | "internal_transfer_failed_in_block"))
 }
 
 impl RecoveryActions {

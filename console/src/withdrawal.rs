@@ -258,7 +258,9 @@ impl Timeline<'_> {
     fn steps(&self, waiting: &str) -> Vec<Step> {
         let entries = self.item.rows("entries");
         let mut steps: Vec<_> = entries.iter().filter_map(|entry| self.step(entry)).collect();
-        if is_in_progress(self.row) {
+        if is_in_progress(self.row) && stuck::has_failed_in_block(self.row) {
+            steps.push(Step::new(Tone::Held, "Failed in its block", waiting));
+        } else if is_in_progress(self.row) {
             if !waiting.is_empty() {
                 steps.push(Step::new(Tone::Going, waiting, ""));
             }

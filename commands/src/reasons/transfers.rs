@@ -125,6 +125,17 @@ strongroom_domain::define_reasons! {
          and propose to cancel the transfer with its ID";
     awaiting_confirmations(confirmed_height: u64) =
         "the transaction is in a block, and will be confirmed at height {confirmed_height}";
+    failed_in_block(cause: Reason, fee: AssetAmount) =
+        "{cause}. It paid nothing, and cost a fee of {fee}. The funds are released once its block \
+         is finalized",
+        next "Wait until its state is `failed`, and then request it again. The new request gets a \
+         new fee estimate, or is refused with the cause if that persists";
+    internal_transfer_failed_in_block(cause: Reason, fee: AssetAmount) =
+        "{cause}. It moved nothing, and cost a fee of {fee}. The funds are released once its block \
+         is finalized";
+    awaiting_retry_after_failure(cause: Reason, fee: AssetAmount) =
+        "{cause}. It paid nothing, and cost a fee of {fee}. Another attempt follows once it has \
+         expired";
     awaiting_cpfp_child() =
         "the transaction is confirmed, but its CPFP child isn't yet";
     cpfp_child_rejected() =

@@ -27,6 +27,7 @@ mod call;
 mod cosigners;
 mod cpfp;
 mod destination;
+mod failure;
 mod fees;
 mod give_up;
 mod overdue;

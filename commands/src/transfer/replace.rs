@@ -76,6 +76,10 @@ impl Transfers {
                     };
                     return self.replace(id, attempts, returns).await;
                 }
+                let cache = &mut watching.failure;
+                if let Some(next) = self.failed_while_pending(attempts, cache).await {
+                    return Ok(next);
+                }
                 self.wait_in_mempool(attempts).await
             }
             OnChain::Over(next) => Ok(next),

@@ -6,6 +6,7 @@
 
 use super::{
     Transfers,
+    failure::FailureCache,
     submit::{Transaction, searchable, submit},
 };
 use crate::worker::{Next, StateReason, StepError};
@@ -57,6 +58,7 @@ pub(super) struct Watching {
     wait_start: Option<WaitStart>,
     /// The node's last rejection for a reason other than expiry.
     last_rejection: Option<RememberedRejection>,
+    pub(super) failure: FailureCache,
 }
 
 struct RememberedRejection {
@@ -234,7 +236,7 @@ impl Transfers {
         let tip = self.tip(network)?;
         // An attempt is in a block, but can't be confirmed yet.
         if tip.height < watching.next_look_height {
-            return Ok(OnChain::Over(self.in_block(watching.confirmed_height)));
+            return Ok(OnChain::Over(self.in_block(node, attempts, watching).await));
         }
         // Development chains mine on demand, so the next block may never come.
         let is_public_chain = network.has_public_chain();
@@ -261,7 +263,16 @@ impl Transfers {
         chain_look.run(&submitted, &cpfp_children, watching).await
     }
 
-    fn in_block(&self, confirmed_height: u64) -> Next {
+    async fn in_block(
+        &self,
+        node: &dyn ChainNode,
+        attempts: &Attempts,
+        watching: &mut Watching,
+    ) -> Next {
+        if let Some(next) = self.failed_in_block(node, attempts, &mut watching.failure).await {
+            return next;
+        }
+        let confirmed_height = watching.confirmed_height;
         let reason = reasons::awaiting_confirmations(confirmed_height);
         Next::Wait(self.wait(self.settings.look_every, reason).block(confirmed_height))
     }
@@ -327,7 +338,8 @@ impl ChainLook<'_> {
             // drop it, so check the node from time to time.
             watching.next_look_height =
                 height.min(self.tip.height.saturating_add(self.required.into()));
-            return Ok(OnChain::Over(self.transfers.in_block(height)));
+            let next = self.transfers.in_block(self.node, self.attempts, watching).await;
+            return Ok(OnChain::Over(next));
         }
         if is_in_mempool {
             // The node may have lost the child. If it rejects them all, the parent can still
@@ -373,6 +385,7 @@ impl ChainLook<'_> {
         let gives_back = attempt.returns == Some(ReturnPurpose::Cancellation)
             || matches!(&node_status, TransactionStatus::InBlock(block) if !block.succeeded);
         let required = if gives_back { self.finalized } else { self.required };
+        watching.failure.observe(attempt, &node_status);
         let status = finality(node_status, required);
         if status == Finality::Missing {
             watching.not_found(attempt.authorized.attempt, self.tip.height);
@@ -447,7 +460,7 @@ impl ChainLook<'_> {
                 attempt: outcome.number(),
                 block: outcome.block.at.clone(),
                 fee: self.bookable(outcome.cost()),
-                reason: reasons::execution_reverted(),
+                reason: watching.failure.cause(self.node, transaction).await,
             }
         };
         tracing::info!(transfer = %id, transaction = transaction.as_str(), "recording the outcome");

@@ -412,6 +412,7 @@ fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
     // The allowance ends at once, although the call fails only when its block is finalized.
     contracts.finish_call(&call, "broadcast");
     assert_eq!(contracts.allowance("vault"), 0);
+    desk.waits_for(&call, "execution_rejected");
     contracts.node.mine(FINALIZED_DEPTH);
     desk.wait_for(&call, &["failed"]);
     contracts.await_books();

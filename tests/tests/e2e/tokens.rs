@@ -206,12 +206,17 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["broadcast"]);
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
+    strongroom.networks.ethereum.mine(1);
+    let alert = desk.await_alert("execution_moved_no_tokens");
+    assert_eq!(alert["code"], "failed_in_block");
     // The transfer fails only when no reorg can undo the transaction any more.
     strongroom.networks.mine(Network::ETHEREUM_DEV, FINALIZED_DEPTH);
     let failed = desk.wait_for(&transfer, &["failed"]);
     assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");
     assert!(desk.available(&held.native) < before, "the network took its fee");
     assert_eq!(desk.available(&held.native), before - fee_paid(&failed));
+    assert_eq!(alert["params"]["fee"]["amount"], failed["transaction"]["fee"]);
+    assert_eq!(failed["transaction"]["failure"]["code"], "execution_moved_no_tokens");
 
     a_recipient_that_is_emptied_before_inclusion_is_paid(&strongroom, &held);
 

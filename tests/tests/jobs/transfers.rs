@@ -398,6 +398,48 @@ impl Scenario for UndonePayment {
     }
 }
 
+/// The node omits the transaction's gas limit, so every lookup of the cause fails.
+#[test]
+fn a_revert_is_reported_at_once_and_recorded_even_without_its_cause() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let SignedTransfer { bus, transfer, .. } = SignedTransfer::prepare(&log).await;
+        bus.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
+        let tip = Arc::new(AtomicUsize::new(2));
+        let height = Arc::clone(&tip);
+        let respond = move |request: &Value| {
+            let mut request = request.clone();
+            if request["method"] == "eth_getTransactionByHash" {
+                let block = format!("0x{:064x}", 3);
+                let sent = json!({ "blockHash": block, "from": payee(ETHEREUM), "input": "0x" });
+                return rpc_response(&request, &sent);
+            }
+            if request["params"][0] == "latest" {
+                request["params"][0] = json!(format!("{:#x}", height.load(Ordering::Relaxed)));
+            }
+            let mut response = ethereum_node(&request, &payee(ETHEREUM));
+            if request["method"] == "eth_getTransactionReceipt" {
+                response["result"]["status"] = json!("0x0");
+            }
+            response
+        };
+        let node = Node::start(&log, respond).await;
+        let mut worker = Worker::new(&bus);
+        submit(ETHEREUM, &node, &bus, &mut worker);
+        let handle = worker.handle();
+        let fee = ETHEREUM.native_asset().amount(Amount::new(21_000));
+        let expected = reasons::failed_in_block(reasons::execution_reverted(), fee);
+        let is_reported = || {
+            let waiting = handle.waiting(Transfers::NAME, transfer);
+            waiting.is_some_and(|wait| wait.reason == expected && wait.alert.is_some())
+        };
+        until(&"the alert", &handle, is_reported).await;
+        assert_eq!(bus.state_of(transfer), "broadcast");
+        tip.store(101, Ordering::Relaxed);
+        until(&"the outcome", &handle, || bus.state_of(transfer) == "failed").await;
+    });
+}
+
 fn node_with_used_nonce(request: &Value) -> Value {
     match request["method"].as_str().unwrap() {
         "eth_sendRawTransaction" => {

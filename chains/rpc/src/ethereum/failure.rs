@@ -1,7 +1,7 @@
 //! Explains why one of our EVM transactions failed.
 //!
 //! Receipts have no revert reason, and many nodes offer no traces. So the transaction is replayed
-//! with `eth_call` on the state after its block, where the obstacle usually still exists.
+//! with `eth_call` on the states before and after its block, one of which usually has the obstacle.
 
 use super::{
     EthereumNode, RECEIPT, block::Receipt, payment::is_call_error, quantity::Quantity,
@@ -47,7 +47,12 @@ impl EthereumNode {
         sent: &SentTransaction,
         receipt: &Receipt,
     ) -> Result<Reason, NodeError> {
-        let replay = self.replay(sent, receipt.at().height).await;
+        // The earlier state comes first, because the block may also revoke a call's allowance.
+        let height = receipt.at().height;
+        let mut replay = self.replay(sent, height.saturating_sub(1)).await;
+        if matches!(replay, Ok(None)) {
+            replay = self.replay(sent, height).await;
+        }
         // A call that runs out of gas leaves each of its callers, such as a proxy, 1/64 of theirs
         // (EIP-150). This allows for four of them.
         let Quantity(limit) = sent.gas;

@@ -470,7 +470,7 @@ pub enum RejectionReason {
     Superseded,
     /// Other mempool transactions are in the way, whatever the fee: one spends the same input and
     /// can't be replaced, or the parent has too many descendants. This lasts until they confirm or
-    /// are dropped.
+    /// are dropped. On networks with nonces: the node lacks an earlier nonce, or has no room.
     Conflicting,
     /// The fee is too low to relay the transaction, or to replace an earlier one. It needs a fee
     /// bump.

@@ -11,6 +11,7 @@ mod destinations;
 mod estimates;
 mod failures;
 mod issuer_freezes;
+mod rejections;
 mod stub;
 mod uniform_node;
 mod unreadable;

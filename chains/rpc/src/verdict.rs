@@ -25,12 +25,17 @@ impl Verdict {
     }
 }
 
-/// Converts a JSON-RPC error with the chain family's classifier, `verdict`. Returns the error
-/// unchanged if it isn't recognized.
+/// Converts a JSON-RPC error with the chain family's classifier, `verdict`.
+///
+/// An unrecognized error counts as an outage, such as that of a sequencer behind the node. Any other
+/// error would soon get the transfer set aside, while it blocks the wallet's later nonces.
 pub(crate) fn interpret(
     error: NodeError,
     verdict: impl Fn(i64, &str) -> Option<Verdict>,
 ) -> Result<BroadcastOutcome, NodeError> {
-    let NodeError::Rejected { code, message, .. } = &error else { return Err(error) };
-    verdict(*code, message).map(|verdict| verdict.with_message(message)).ok_or(error)
+    let NodeError::Rejected { node, method, code, message } = error else { return Err(error) };
+    verdict(code, &message).map(|verdict| verdict.with_message(&message)).ok_or_else(|| {
+        let reason = shorten(&format!("{method} failed with code {code}: {message}"));
+        NodeError::Unavailable { node, reason, is_rate_limited: false }
+    })
 }

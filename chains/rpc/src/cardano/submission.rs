@@ -55,6 +55,7 @@ mod tests {
         for (status, message, expected) in [
             (400, response("UtxoFailure (BadInputsUTxO), ValueNotConservedUTxO"), Some(Superseded)),
             (400, response("OutsideValidityIntervalUTxO, BadInputsUTxO"), Some(Superseded)),
+            (400, response("ConwayMempoolFailure \"All inputs are spent.\""), Some(Superseded)),
             (400, response("OutsideValidityIntervalUTxO"), Some(Expired)),
             (400, response("FeeTooSmallUTxO"), Some(FeeTooLow)),
             (400, response("MissingVKeyWitnessesUTXOW"), Some(Invalid)),

@@ -41,6 +41,11 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if mentions(&["insufficient funds", "insufficientfunds", "upfront cost exceeds"]) {
         return Some(Verdict::Rejected(RejectionReason::InsufficientFunds));
     }
+    // A sequencer without a mempool accepts only the next nonce. reth reports a full pool as soon as
+    // one sender has 16 transactions in it.
+    if mentions(&["nonce too high", "noncegap", "nonce is too distant", "txpool is full"]) {
+        return Some(Verdict::Rejected(RejectionReason::Conflicting));
+    }
     // geth also uses -32000 for internal errors, so match only messages about the transaction.
     let is_invalid_transaction = mentions(&[
         "invalid sender",

@@ -34,6 +34,10 @@ fn verdict(code: i64, message: &str) -> Option<Verdict> {
     }
     let message = message.to_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    // These describe the node or the current block, not the transaction.
+    if mentions(&["account in use", "would exceed max", "cluster maintenance", "program cache"]) {
+        return None;
+    }
     // Error 0x1 is insufficient funds. Match the whole word, because 0x11 is a frozen account.
     let mut words = message.split(|letter: char| !letter.is_alphanumeric());
     let has_code_1 = words.any(|word| word == "0x1");

@@ -26,7 +26,7 @@ struct Response {
 const fn verdict(code: i64) -> Option<Verdict> {
     Some(match code {
         59 => Verdict::Known,
-        // Invalid nonce: another transaction has used it.
+        // Invalid nonce: another transaction has used it, or an earlier one is missing.
         52 => Verdict::Rejected(RejectionReason::Superseded),
         // The gas limit or price is too low, or a replacement offers less than 10% more.
         53 | 64 | 65 => Verdict::Rejected(RejectionReason::FeeTooLow),
@@ -35,6 +35,19 @@ const fn verdict(code: i64) -> Option<Verdict> {
         55 | 58 | 61 => Verdict::Rejected(RejectionReason::Invalid),
         _ => return None,
     })
+}
+
+/// Classifies an error by the sequencer's own message. Nodes pass it on under codes that don't
+/// distinguish a low gas price from an invalid signature.
+fn sequencer_verdict(message: &str) -> Option<Verdict> {
+    const CAUSES: [(&str, RejectionReason); 4] = [
+        ("is lower than the actual gas price", RejectionReason::FeeTooLow),
+        ("is below the required threshold", RejectionReason::FeeTooLow),
+        ("exceed balance", RejectionReason::InsufficientFunds),
+        ("Invalid transaction nonce", RejectionReason::Superseded),
+    ];
+    let (_, reason) = CAUSES.into_iter().find(|(cause, _)| message.contains(cause))?;
+    Some(Verdict::Rejected(reason))
 }
 
 impl StarknetNode {
@@ -96,15 +109,45 @@ impl StarknetNode {
                 let Some(signed) = signed else { return Ok(BroadcastOutcome::Accepted) };
                 self.rpc.accepted(method, &transaction_hash.id().into(), signed)
             }
-            Err(error) => interpret(error, |code, _| verdict(code)),
+            Err(error) => {
+                interpret(error, |code, message| sequencer_verdict(message).or(verdict(code)))
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Verdict, verdict};
+    use super::{StarknetNode, Verdict, verdict};
     use crate::RejectionReason::{FeeTooLow, InsufficientFunds, Invalid, Superseded};
+    use crate::tests::serve;
+    use serde_json::json;
+    use strongroom_domain::Network;
+
+    #[tokio::test]
+    async fn a_low_gas_price_is_recognized_under_any_code() {
+        let below_block = "Resource bounds were not satisfied: Max L1Gas price (1) is lower than \
+                           the actual gas price: 1000000000.";
+        let below_gateway = "Transaction L2 gas price 99 is below the required threshold 100.";
+        let unfunded = "Resources bounds ({ l1_gas: { max_amount: 0, max_price_per_unit: \
+                        241024510421337 }, l2_gas: { max_amount: 3699036, max_price_per_unit: \
+                        55263383409 }, l1_data_gas: { max_amount: 672, max_price_per_unit: \
+                        975412510357 } }) exceed balance (0).";
+        for (code, message, data, expected) in [
+            (-1, below_block, None, FeeTooLow),
+            (55, "Account validation failed", Some(below_block), FeeTooLow),
+            (63, "An unexpected error occurred", Some(below_gateway), FeeTooLow),
+            (55, "Account validation failed", Some(unfunded), InsufficientFunds),
+            (55, "Account validation failed", Some("invalid signature"), Invalid),
+        ] {
+            let error = json!({ "code": code, "message": message, "data": data });
+            let responses =
+                vec![("starknet_chainId", json!("0x534e5f4d41494e")), ("starknet_add", error)];
+            let node = StarknetNode::new(serve(responses).await, Network::STARKNET).unwrap();
+            let outcome = node.submit_one(&json!({ "type": "INVOKE" }), None).await.unwrap();
+            assert!(outcome.is_rejected_as(expected), "{outcome:?}");
+        }
+    }
 
     #[test]
     fn an_unknown_refusal_stays_an_error() {

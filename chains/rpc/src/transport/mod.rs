@@ -51,12 +51,26 @@ const MESSAGE_LIMIT: usize = 300;
 const IN_WARMUP: i64 = -28;
 /// "Limit exceeded" (EIP-1474): a provider's rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
+/// Starknet's `VALIDATION_FAILURE` and `UNEXPECTED_ERROR`, whose messages are fixed.
+const CAUSE_IN_DATA: [i64; 2] = [55, 63];
 
 /// A JSON-RPC 1.0 or 2.0 error object.
 #[derive(Debug, Deserialize)]
 struct RpcErrorObject {
     code: i64,
     message: String,
+    #[serde(default)]
+    data: Value,
+}
+
+impl RpcErrorObject {
+    /// Returns the message, followed by the cause if only `data` has it.
+    fn into_text(self) -> String {
+        match self.data.as_str().filter(|_| CAUSE_IN_DATA.contains(&self.code)) {
+            Some(cause) => format!("{}: {cause}", self.message),
+            None => self.message,
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -429,7 +443,7 @@ impl Transport {
         if let Some(fault) = reply.error {
             return Err(match fault.code {
                 IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(fault.message),
-                code => self.rejected(method, code, &fault.message),
+                code => self.rejected(method, code, &fault.into_text()),
             });
         }
         if reply.id != id {

@@ -13,6 +13,10 @@ use strongroom_chains::{SignedTx, tron::expires_ms};
 
 const METHOD: &str = "wallet/broadcasthex";
 
+/// The message for a txid in the node's cache of recent broadcasts. It is cached before validation,
+/// so the node may have rejected or dropped the transaction.
+const CACHED_TXID: &str = "Transaction already exists";
+
 #[derive(Deserialize)]
 struct Response {
     #[serde(default)]
@@ -35,7 +39,9 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
         }
         "BANDWITH_ERROR" => Verdict::Rejected(RejectionReason::InsufficientFunds),
         "CONTRACT_VALIDATE_ERROR"
-            if message.contains("not sufficient") || message.contains("no OwnerAccount") =>
+            if ["not sufficient", "no OwnerAccount", "does not exist"]
+                .iter()
+                .any(|words| message.contains(words)) =>
         {
             Verdict::Rejected(RejectionReason::InsufficientFunds)
         }
@@ -59,6 +65,12 @@ impl TronNode {
         }
         let unavailable = || self.rpc.unavailable(format!("{code}: {message}"));
         let submission = verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message);
+        if message.contains(CACHED_TXID)
+            && self.has_expired(signed).await?
+            && self.transaction_status(&signed.id).await? == TransactionStatus::Unknown
+        {
+            return Ok(Verdict::Rejected(RejectionReason::Expired).with_message(&message));
+        }
         if submission.is_rejected_as(RejectionReason::Expired) {
             if !self.has_expired(signed).await? {
                 return Err(unavailable());

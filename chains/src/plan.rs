@@ -83,6 +83,12 @@ pub trait Planner: ChainFamily {
         false
     }
 
+    /// Returns the current costs that no transaction field caps, such as a rollup's L1 data fee.
+    /// `None` if they are unknown, or the family has none.
+    fn uncapped_costs(&self, _tx_params: &TxParams) -> Option<Amount> {
+        None
+    }
+
     /// Like [`Self::is_underpriced`], for the combined fee rate of a CPFP child and its parent.
     fn is_package_underpriced(
         &self,

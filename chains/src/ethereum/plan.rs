@@ -199,6 +199,11 @@ impl Planner for Ethereum {
         call::selector(function).map(drop)
     }
 
+    fn uncapped_costs(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: EthereumTxParams = tx_params.read().ok()?;
+        Some(Amount::new(tx_params.other_costs))
+    }
+
     fn can_speed_up(&self, _: Network) -> bool {
         true
     }

@@ -70,6 +70,9 @@ strongroom_domain::define_reasons! {
         next "Wait for lower fees, or close the token in the policy";
     awaiting_inclusion() =
         "waiting for a block to include the transaction";
+    awaiting_node_acceptance() =
+        "waiting for the node to accept the transaction, which needs the earlier nonces and room \
+         in the mempool";
     awaiting_own_node() =
         "waiting for the Lightning node";
     own_node_intervention_needed(advice: &str) =

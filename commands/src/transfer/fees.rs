@@ -23,7 +23,7 @@ use strongroom_domain::{
 
 /// Returns a transfer's nonce, and all unconfirmed transfers from its address by nonce. `None` on
 /// networks without nonces.
-fn nonce_queue<'a>(
+pub(super) fn nonce_queue<'a>(
     state: &'a State,
     attempts: &Attempts,
 ) -> Option<(u64, BTreeMap<u64, &'a Attempts>)> {

@@ -34,6 +34,7 @@ mod overdue;
 mod plan;
 mod replace;
 mod resimulate;
+mod sequencer;
 mod sign;
 mod signing_failed;
 mod spender;

@@ -63,8 +63,8 @@ impl Transfers {
         }
     }
 
-    /// Waits with an alert. The server retries periodically, but only an operator can find out why
-    /// the node rejects a transaction that the signers have checked.
+    /// Waits with an alert, unless the cause is routine. The server retries periodically, but only
+    /// an operator can find out why the node rejects a transaction that the signers have checked.
     pub(super) async fn rejected(
         &self,
         id: TransferId,
@@ -84,6 +84,9 @@ impl Transfers {
             && let Some(alert) = self.excluded_by_others(id, attempts).await?
         {
             return Ok(alert);
+        }
+        if let Some(next) = self.resolve_sequencer_rejection(id, attempts, rejection).await? {
+            return Ok(next);
         }
         if rejection.reason == RejectionReason::Conflicting {
             let reason =

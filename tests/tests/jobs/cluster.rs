@@ -1,7 +1,7 @@
 //! Real signers for a log, and the jobs that work with them.
 
 use super::faults::{Faults, FaultyLog, NoResponse};
-use super::nodes::{ETHEREUM, LITECOIN};
+use super::nodes::{ETHEREUM, LITECOIN, OPTIMISM};
 use super::signers::{NewSigner, RunningSigner};
 use super::{clock, until};
 use std::sync::{Arc, Mutex};
@@ -78,7 +78,7 @@ impl SignerCluster {
     ) -> Self {
         let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
         let enrollments = new.iter().map(NewSigner::enrollment).chain(offline).collect();
-        bus.initialize_with(enrollments, withdrawal_policy(&[LITECOIN, ETHEREUM])).await;
+        bus.initialize_with(enrollments, withdrawal_policy(&[LITECOIN, ETHEREUM, OPTIMISM])).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let server = TlsPublicKey(server_key().public_key());
         let mut signers = Vec::new();

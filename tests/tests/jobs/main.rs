@@ -27,6 +27,7 @@ mod offline_sessions;
 mod records;
 mod reorgs;
 mod reserves;
+mod rollups;
 mod signers;
 mod transfers;
 

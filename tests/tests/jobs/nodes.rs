@@ -14,6 +14,7 @@ use strongroom_rpc::{Credentials, Endpoint, connect};
 
 pub(crate) const ETHEREUM: Network = Network::ETHEREUM_DEV;
 pub(crate) const LITECOIN: Network = Network::LITECOIN_REGTEST;
+pub(crate) const OPTIMISM: Network = Network::OPTIMISM_SEPOLIA;
 
 /// Payment txids start here, and block hashes at 1.
 const FIRST_PAYMENT: u64 = 98;

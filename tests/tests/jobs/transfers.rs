@@ -254,7 +254,11 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
 }
 
 /// Authorizes the first attempt of a transfer. Its key would be in an HSM, which no test here has.
-async fn authorize(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptAuthorized {
+pub(crate) async fn authorize(
+    bus: &Bus,
+    transfer: TransferId,
+    fees: &TxParams,
+) -> AttemptAuthorized {
     let (payer, request) = bus.read(|state| {
         let request = state.transfers[&transfer].request().unwrap().clone();
         (chains::Payer::from_state(state, &request).unwrap(), request)
@@ -318,7 +322,7 @@ impl SignedTransfer {
 }
 
 /// Starts the jobs that submit transactions, without signers.
-fn submit(network: Network, node: &Node, bus: &Bus, worker: &mut Worker) {
+pub(crate) fn submit(network: Network, node: &Node, bus: &Bus, worker: &mut Worker) {
     let nodes = client(network, node.address);
     node.watch(&nodes, bus, worker);
     let (signers, checkpoints) = unreachable_signers(bus);
@@ -556,7 +560,7 @@ fn sign(hash: [u8; 32], nonce: u8) -> [u8; 64] {
 }
 
 /// Signs the current attempt of a transfer. Another `nonce` gives other valid signatures.
-fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
+pub(crate) fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
     let now = bus.now();
     bus.read(|state| {
         let context = chains::TransferContext::from_state(state, transfer).unwrap();

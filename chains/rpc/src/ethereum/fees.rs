@@ -33,6 +33,9 @@ const ORACLE: &str = "0x420000000000000000000000000000000000000F";
 /// An ERC-721 or ERC-1155 transfer takes up to 130 more. Those aren't counted, because planning
 /// reserves twice the cost of this size.
 const UNSIGNED_BYTES: u64 = 173;
+/// The gas for which the operator fee is estimated. The sender must afford that fee for the whole
+/// gas limit, so this is the limit of a token transfer.
+const OPERATOR_FEE_GAS: u64 = 100_000;
 
 /// The number of recent blocks whose tips are sampled.
 const TIP_BLOCKS: usize = 20;
@@ -82,7 +85,8 @@ impl EthereumNode {
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
         let publishing = call_oracle(self, l1_fee, "latest").await?;
-        let other_costs = publishing.saturating_add(operator_fee(self, gas, "latest").await?);
+        let operating = operator_fee(self, OPERATOR_FEE_GAS, "latest").await?;
+        let other_costs = publishing.saturating_add(operating);
         Ok(EthereumTxParams { next_base_fee, priority_fee, gas, other_costs })
     }
 }

@@ -277,7 +277,7 @@ async fn optimisms_fees_come_from_its_gas_price_oracle() {
         ("eth_maxPriorityFeePerGas", json!("0x1")),
         ("eth_estimateGas", json!("0x5208")),
     ];
-    for (selector, argument, fee) in [("f1c7a58b", 173, 500), ("275aedd2", 21_000, 7)] {
+    for (selector, argument, fee) in [("f1c7a58b", 173, 500), ("275aedd2", 100_000, 7)] {
         let data = format!("\"0x{selector}{}\"", words(&[argument]));
         responses.push((data.leak(), json!(format!("0x{}", words(&[fee])))));
     }

@@ -110,6 +110,11 @@ pub trait Planner: ChainFamily {
         None
     }
 
+    /// Returns how much of the native asset a sweep or rotation transfer leaves at its address.
+    fn sweep_remainder(&self) -> Amount {
+        Amount::ZERO
+    }
+
     /// Returns the maximum number of UTXOs in a sweep, or 1 on account-based networks.
     fn max_sweep_inputs(&self, _key: &ActiveKey) -> usize {
         1

@@ -9,6 +9,7 @@
 //! A *family* is the implementation that related networks share, such as all EVM chains. The tests
 //! of each family reuse this fixture.
 
+mod account_costs;
 mod fan_out;
 mod limits;
 

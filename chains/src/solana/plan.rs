@@ -99,6 +99,12 @@ impl Planner for Solana {
         }
     }
 
+    /// A sweep's amount is fixed. If it emptied the address, anyone could block it by sending one
+    /// lamport, which would then be a remainder below the rent-exempt minimum.
+    fn sweep_remainder(&self) -> Amount {
+        Amount::new(MIN_BALANCE)
+    }
+
     /// A sweep has two signatures: the deposit address's and the omnibus address's.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: SolanaTxParams = tx_params.read().ok()?;
@@ -199,19 +205,22 @@ fn planned(transaction: &Transaction) -> Result<PlannedTx, PlanError> {
     Ok(PlannedTx { unsigned: transaction.encode()?.into(), fee: transaction.cost()? })
 }
 
-/// Checks that the fee payer is left with either nothing or at least the rent-exempt minimum.
+/// Checks that the fee payer is left with either nothing or at least the rent-exempt minimum,
+/// whatever its pending transfers end up costing.
 fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Result<(), PlanError> {
     let intent = &request.intent;
     let native = request.intent.network().native_asset();
     let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OMNIBUS };
-    let balance = payer.funds.balance()?.at(fee_path).balance_in(native).amount;
+    let balance = payer.funds.balance()?.at(fee_path).balance_in(native);
     let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
     // `check_balances` has already rejected an insufficient balance, so 0 means fully spent.
-    let remainder = spent.get(&native).and_then(|spent| balance.checked_sub(*spent));
+    let remainder = spent.get(&native).and_then(|spent| balance.free().checked_sub(*spent));
     let remainder = remainder.unwrap_or_default().units();
-    if remainder == 0 || remainder >= MIN_BALANCE {
+    let is_alone = balance.held().is_zero();
+    if (remainder == 0 && is_alone) || remainder >= MIN_BALANCE {
         return Ok(());
     }
     let sol = |lamports| native.amount(Amount::new(lamports));
-    Err(PlanError::WouldFail(reasons::plan_remainder_below_rent(sol(remainder), sol(MIN_BALANCE))))
+    let reason = reasons::plan_remainder_below_rent(sol(remainder), sol(MIN_BALANCE));
+    Err(if is_alone { PlanError::WouldFail(reason) } else { PlanError::NotYet(reason) })
 }

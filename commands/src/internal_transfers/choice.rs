@@ -6,7 +6,7 @@
 
 use super::rejected::Rejected;
 use std::collections::BTreeSet;
-use strongroom_chains::planner;
+use strongroom_chains::{Planner, planner};
 use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, FAN_OUT_OUTPUTS, InternalTransferLimits, Tokens,
     key::{ActiveKey, KeyScheme},
@@ -181,7 +181,9 @@ impl Choosing<'_> {
         });
         let address_free = account.balance_in(native).free();
         let Some((asset, balance)) = token else {
-            return self.choose_native(address, &[(None, address_free)]);
+            let planner = planner(self.active_wallet.network);
+            let remainder = planner.map_or(Amount::ZERO, Planner::sweep_remainder);
+            return self.choose_native(address, &[(None, address_free.saturating_sub(remainder))]);
         };
         let max_cost = self.max_cost();
         let own_pays = self.active_wallet.network.omnibus_pays_for_tokens();

@@ -3,6 +3,7 @@
 //! others.
 
 mod fan_outs;
+mod rent;
 
 use super::{
     choice::{MAX_CANDIDATES, choose},

@@ -243,6 +243,9 @@ impl Transfers {
             // Only replacements can expire, and this is the first attempt.
             PlanError::Expired => return Err(StepError::Failed(plan_error.reason())),
             PlanError::TooLarge(reason) => (reasons::transfer_too_large(reason), Role::Initiator),
+            PlanError::WouldFail(reason) if reason.next_step_template().is_some() => {
+                (reason, Role::Initiator)
+            }
             PlanError::WouldFail(reason) if request.allows().is_some() => {
                 (reasons::allowance_would_fail(reason), Role::Officer)
             }

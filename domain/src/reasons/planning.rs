@@ -48,7 +48,8 @@ crate::define_reasons! {
         "the change would be below the minimum output value";
     plan_remainder_below_rent(remainder: AssetAmount, minimum: AssetAmount) =
         "the sending address would be left with {remainder}, but must be emptied or keep at least \
-         {minimum}";
+         {minimum}",
+        next "Send {minimum} to the wallet's omnibus address";
     plan_amount_out_of_range() =
         "an amount or fee is too large for the network";
 

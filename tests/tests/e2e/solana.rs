@@ -5,7 +5,10 @@
 //! repeated withdrawal has no effect. The receipt's rent counts as part of the fee.
 
 use serde_json::json;
-use strongroom_chains::{Estimate, SignedTx, solana::receipt};
+use strongroom_chains::{
+    Estimate, SignedTx,
+    solana::{MIN_BALANCE, receipt},
+};
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
 use strongroom_sandbox::deployment::{Deployment, Networks};
@@ -106,7 +109,8 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     strongroom.deposit(&client, sol);
     strongroom.collect(&house, NETWORK.native_asset());
     assert_eq!(desk.available(&client.account), sol);
-    let booked = desk.available(&house.account) + sol;
+    assert_eq!(node.balance(&client.address), MIN_BALANCE, "so that dust can't block a sweep");
+    let booked = desk.available(&house.account) + sol - MIN_BALANCE;
     assert_eq!(node.balance(&house.address), booked, "the house paid for all moves");
     strongroom.agrees_with_its_chain(NETWORK);
     strongroom.audit_and_stop();

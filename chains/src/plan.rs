@@ -119,6 +119,11 @@ pub trait Planner: ChainFamily {
     fn max_sweep_inputs(&self, _key: &ActiveKey) -> usize {
         1
     }
+
+    /// Returns `utxos` without those whose tokens don't fit in one output with the preceding ones.
+    fn combinable<'a>(&self, _tokens: &Tokens, utxos: Vec<&'a Utxo>) -> Vec<&'a Utxo> {
+        utxos
+    }
 }
 
 /// A network's current fee parameters, as reported by its node.

@@ -17,6 +17,7 @@ use crate::{
     bitcoin::CHANGE, family::bad, plan::Utxos,
 };
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use strongroom_domain::{
     Amount, Network, Spends, Tokens, fan_out_amounts,
     key::{ActiveKey, Protocol},
@@ -46,6 +47,9 @@ const VALID_SLOTS: u64 = 2 * 3_600;
 
 /// The maximum number of inputs per transaction. Each may need its own signature.
 const MAX_INPUTS: usize = 100;
+
+/// The maximum encoded size of an output's ADA and tokens (the protocol's `maxValueSize`).
+const MAX_VALUE_BYTES: usize = 5_000;
 
 /// The bytes that Cardano adds to an output's size when computing its minimum value.
 const OUTPUT_OVERHEAD: u64 = 160;
@@ -87,30 +91,26 @@ impl Planner for Cardano {
             };
         }
         let pays = builder.pays(request, &[])?;
-        let mut chosen = utxos.needed_utxos()?;
-        let mut others: Vec<&Utxo> =
-            utxos.free.iter().filter(|utxo| !chosen.contains(utxo)).collect();
-        // `pop` takes from the end. Prefer the UTXOs with the most of the token being paid, then
-        // those without tokens, which keep the change small.
-        others.sort_by_key(|utxo| {
-            let token =
-                if intent.asset.is_native() { Amount::ZERO } else { utxo.amount_in(intent.asset) };
-            (token, utxo.tokens.is_empty(), utxo.amount, utxo.outpoint.clone())
-        });
+        let needed = utxos.needed_utxos()?;
+        let select = |avoids_tokens: bool| {
+            let mut ranked: Vec<&Utxo> =
+                utxos.free.iter().filter(|utxo| !needed.contains(utxo)).collect();
+            // The UTXOs with the most of the token being paid always come first.
+            ranked.sort_by_key(|utxo| {
+                let token = utxo.tokens.get(&intent.asset).copied();
+                let is_preferred = avoids_tokens && utxo.tokens.is_empty();
+                Reverse((token, is_preferred, utxo.amount, utxo.outpoint.clone()))
+            });
+            builder.select(&needed, &ranked, &pays, max_fee)
+        };
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
-        loop {
-            // While other UTXOs remain, adding one is cheaper than losing small change to the fee.
-            let max_lost_change = if others.is_empty() { max_fee } else { 0 };
-            match builder.build(&chosen, Some(&pays), max_fee, max_lost_change) {
-                Err(PlanError::NotYet(reason)) => match others.pop() {
-                    Some(utxo) if chosen.len() < MAX_INPUTS => chosen.push(utxo.clone()),
-                    Some(_) => return Err(too_large()),
-                    // Pending transfers may still return change.
-                    None if has_reserved => return Err(PlanError::NotYet(reason)),
-                    None => return Err(PlanError::Impossible(reason)),
-                },
-                built => return built,
-            }
+        // UTXOs without tokens keep the change small, but it may take too many of them.
+        match select(true) {
+            Err(PlanError::TooLarge(_)) => select(false),
+            Err(error @ PlanError::AboveMaxFee { .. }) => select(false).or(Err(error)),
+            // Only pending transfers could still return change.
+            Err(PlanError::NotYet(reason)) if !has_reserved => Err(PlanError::Impossible(reason)),
+            selected => selected,
         }
     }
 
@@ -152,6 +152,47 @@ impl Planner for Cardano {
     fn max_sweep_inputs(&self, _: &ActiveKey) -> usize {
         MAX_INPUTS
     }
+
+    /// Signers accept only one change output, and a cancellation returns all inputs in it.
+    fn combinable<'a>(&self, tokens: &Tokens, utxos: Vec<&'a Utxo>) -> Vec<&'a Utxo> {
+        let mut sums = (0, Bundle::new());
+        let mut other_bytes = SWEEP_BYTES;
+        let fitting = utxos.into_iter().filter(|utxo| {
+            let Ok(merged) = add_utxo(tokens, sums.clone(), utxo) else { return false };
+            let with_input = other_bytes.saturating_add(INPUT_BYTES);
+            let room = MAX_BYTES.saturating_sub(usize::try_from(with_input).unwrap_or(usize::MAX));
+            let fits =
+                value_size(merged.clone()).is_ok_and(|size| size <= room.min(MAX_VALUE_BYTES));
+            if fits {
+                (sums, other_bytes) = (merged, with_input);
+            }
+            fits
+        });
+        fitting.take(MAX_INPUTS).collect()
+    }
+}
+
+/// Adds a UTXO to sums of lovelace and tokens. Fails if one exceeds the 64 bits that an output has.
+fn add_utxo(
+    tokens: &Tokens,
+    (lovelace, mut bundle): (u64, Bundle),
+    utxo: &Utxo,
+) -> Result<(u64, Bundle), TransactionError> {
+    let add = |sum: u64, more: Amount| {
+        let more = u64::try_from(more.units()).ok();
+        more.and_then(|more| sum.checked_add(more)).ok_or_else(amount_overflow)
+    };
+    for (asset, amount) in &utxo.tokens {
+        let sum = bundle.entry(unit_of(tokens, *asset)?).or_default();
+        *sum = add(*sum, *amount)?;
+    }
+    Ok((add(lovelace, utxo.amount)?, bundle))
+}
+
+/// Returns the size that counts toward [`MAX_VALUE_BYTES`].
+fn value_size((lovelace, tokens): (u64, Bundle)) -> Result<usize, TransactionError> {
+    // The output's array header and its empty address take one byte each.
+    Ok(CardanoOutput { to: Vec::new(), lovelace, tokens }.size()?.saturating_sub(2))
 }
 
 /// Returns the minimum ADA payment to an address, in lovelace. A token payment carries as much in
@@ -267,20 +308,35 @@ impl<'a> Builder<'a> {
 
     /// Sums the lovelace and tokens in `utxos`.
     fn sums(&self, utxos: &[Utxo]) -> Result<(u64, Bundle), TransactionError> {
-        let mut sum = 0_u64;
-        let mut tokens = Bundle::new();
-        let add = |sum: u64, more: Amount| {
-            let more = u64::try_from(more.units()).ok();
-            more.and_then(|more| sum.checked_add(more)).ok_or_else(amount_overflow)
-        };
-        for utxo in utxos {
-            sum = add(sum, utxo.amount)?;
-            for (asset, amount) in &utxo.tokens {
-                let sum = tokens.entry(unit_of(self.tokens, *asset)?).or_default();
-                *sum = add(*sum, *amount)?;
+        utxos.iter().try_fold((0, Bundle::new()), |sums, utxo| add_utxo(self.tokens, sums, utxo))
+    }
+
+    /// Builds a transaction that spends `needed`, and as few of `ranked` as possible, in that order.
+    fn select(
+        &self,
+        needed: &[Utxo],
+        ranked: &[&Utxo],
+        pays: &PaymentOutputs,
+        max_fee: u64,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let candidates = needed.iter().chain(ranked.iter().copied()).collect();
+        let mut others = Cardano.combinable(self.tokens, candidates);
+        others.retain(|utxo| !needed.contains(utxo));
+        others.reverse();
+        let has_skipped = others.len() < ranked.len();
+        let mut chosen = needed.to_vec();
+        loop {
+            // While other UTXOs remain, adding one is cheaper than losing small change to the fee.
+            let max_lost_change = if others.is_empty() { max_fee } else { 0 };
+            match self.build(&chosen, Some(pays), max_fee, max_lost_change) {
+                Err(PlanError::NotYet(reason)) => match others.pop() {
+                    Some(utxo) => chosen.push(utxo.clone()),
+                    None if has_skipped => return Err(too_large()),
+                    None => return Err(PlanError::NotYet(reason)),
+                },
+                built => return built,
             }
         }
-        Ok((sum, tokens))
     }
 
     /// Builds a transaction that spends all of `utxos`. If `pays` is `None`, everything returns to
@@ -296,10 +352,13 @@ impl<'a> Builder<'a> {
         max_lost_change: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
-        let (left, tokens) =
-            paid.iter().try_fold(self.sums(utxos)?, |(left, tokens), output| {
-                subtract_payment(left, tokens, output)
-            })?;
+        let sums = self.sums(utxos)?;
+        if value_size(sums.clone())? > MAX_VALUE_BYTES {
+            return Err(too_large());
+        }
+        let (left, tokens) = paid
+            .iter()
+            .try_fold(sums, |(left, tokens), output| subtract_payment(left, tokens, output))?;
         let change = CardanoOutput { to: self.change.clone(), lovelace: left, tokens };
         let draft = self.draft(utxos, paid)?;
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);

@@ -6,6 +6,8 @@
 //! whose `verify_attempt` runs the signers' checks on a transaction. `tests/vectors/SOURCES.md`
 //! documents the sources of the vectors.
 
+mod selection;
+
 use super::{
     Cardano, CardanoTxParams, Chain, address,
     token::{Unit, unit_of},

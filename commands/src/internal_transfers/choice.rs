@@ -125,6 +125,8 @@ impl Choosing<'_> {
         } else {
             return Choice::TooLittle;
         };
+        let Ok(planner) = planner(self.active_wallet.network) else { return Choice::TooLittle };
+        let free = planner.combinable(self.tokens, free);
         let parts = free.into_iter().map(|utxo| (Some(&utxo.outpoint), utxo.amount));
         let choice = self.choose_native(AddressPath::OMNIBUS, &parts.collect::<Vec<_>>());
         // Consolidating a single UTXO would only burn its fee, again and again.

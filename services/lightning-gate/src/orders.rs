@@ -554,6 +554,9 @@ fn explain_failure(reason: &str) -> (InstructionFailure, String) {
 }
 
 #[cfg(test)]
+mod payment_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::{Value, json};

@@ -1,0 +1,140 @@
+//! Executes a payment against a stub of lnd that loses it, holds it, or can't look it up.
+
+use super::Task;
+use crate::{
+    FUNDING, Gate, NODE,
+    config::{Config, LndConfig},
+    lock, now, open_journal,
+};
+use axum::{
+    Json, Router,
+    extract::State,
+    routing::{get, post},
+};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    sync::{Arc, Mutex},
+};
+use strongroom_chains::lightning::{
+    GateAction, GateInstruction,
+    gate::{InstructionFailure, InstructionProgress},
+};
+use strongroom_domain::{Address, Amount, Network, Timestamp};
+use tokio::net::TcpListener;
+
+const HASH: &str = "abb3ef14c4ad705de47db9fa9e9b8812c155052088a38cebcf3dba7c05bdf40b";
+const PREIMAGE: &str = "98b46b1acf0ec5e211367c42f6183fac0f6f8865806039a819977c2093783427";
+const ORDER: &str = "order";
+
+#[derive(Default)]
+struct Stub {
+    /// The response to a lookup of the payment.
+    tracked: Value,
+    /// The requests to pay, whose responses are all lost.
+    sent: Vec<Value>,
+}
+
+type SharedStub = Arc<Mutex<Stub>>;
+
+fn key() -> Address {
+    "00".repeat(32).parse().unwrap()
+}
+
+/// Starts the stub, and a gate that has accepted the order.
+async fn start(home: &Path) -> (Arc<Gate>, SharedStub) {
+    let stub = SharedStub::default();
+    let track = |State(stub): State<SharedStub>| async move { lock(&stub).tracked.to_string() };
+    let send = |State(stub): State<SharedStub>, Json(request): Json<Value>| async move {
+        lock(&stub).sent.push(request);
+    };
+    let router: Router = Router::new()
+        .route("/v2/router/track/{hash}", get(track))
+        .route("/v2/router/send", post(send))
+        .with_state(Arc::clone(&stub));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+
+    let certificate_file = home.join("tls.cert");
+    let certificate = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    fs::write(&certificate_file, certificate.cert.pem()).unwrap();
+    let macaroon_file = home.join("macaroon");
+    fs::write(&macaroon_file, "macaroon").unwrap();
+    fs::set_permissions(&macaroon_file, fs::Permissions::from_mode(0o600)).unwrap();
+    let config = Config {
+        listen: address,
+        network: Network::LIGHTNING_REGTEST,
+        wallet: key(),
+        data: home.to_owned(),
+        server_keys: Vec::new(),
+        lnd: LndConfig { url: format!("http://{address}"), certificate_file, macaroon_file },
+    };
+    let journal = open_journal(&config).unwrap();
+    for setting in [NODE, FUNDING] {
+        journal.set(setting, &key()).unwrap();
+    }
+    journal.begin(ORDER, b"signed", HASH).unwrap();
+    drop(journal);
+    let gate = Gate::open(&config).unwrap();
+    *lock(&gate.stop_reason) = None;
+    (gate, stub)
+}
+
+/// Runs the order's next step, and returns its outcome if it has ended.
+async fn step(gate: &Gate, start_before: Timestamp) -> Option<InstructionProgress> {
+    let transfer = "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap();
+    let act = GateAction::Pay { invoice: "lnbcrt".to_owned(), max_fee: Amount::new(250) };
+    let task = Task {
+        id: ORDER.to_owned(),
+        order: GateInstruction { transfer, start_before, act },
+        unique_id: HASH.to_owned(),
+        payee: Some(key()),
+        paid: Amount::new(50_000),
+    };
+    // The gate only logs a failed step.
+    drop(gate.execute(&task, false).await);
+    gate.journal.order(ORDER).unwrap().unwrap().ended
+}
+
+#[tokio::test]
+async fn a_payment_that_never_started_is_sent_again_until_it_expires() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, stub) = start(home.path()).await;
+    lock(&stub).tracked = json!({ "error": { "code": 5, "message": "payment isn't initiated" } });
+    for _ in 0..2 {
+        assert_eq!(step(&gate, now().plus_seconds(3_600)).await, None);
+    }
+    let ended = step(&gate, Timestamp::EPOCH).await;
+    let Some(InstructionProgress::Failed { reason, .. }) = ended else { panic!("{ended:?}") };
+    assert_eq!(reason, InstructionFailure::Expired);
+
+    let sent = lock(&stub).sent.clone();
+    assert_eq!(sent.len(), 2);
+    assert_eq!(sent[1]["fee_limit_msat"], "250000");
+    assert_eq!(sent[1]["max_parts"], 16);
+}
+
+#[tokio::test]
+async fn a_held_payment_outlasts_its_expiry_and_failed_lookups() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, stub) = start(home.path()).await;
+    let payment = |status: &str, preimage: &str| {
+        json!({ "result": {
+            "status": status, "payment_preimage": preimage, "value_msat": "50000000",
+            "fee_msat": "1000", "failure_reason": "FAILURE_REASON_NONE",
+            "htlcs": [{ "status": status, "route": { "total_time_lock": 288 } }],
+        } })
+    };
+    let failure = json!({ "error": { "code": 4, "message": "context deadline exceeded" } });
+    for tracked in [payment("IN_FLIGHT", ""), failure, json!({})] {
+        lock(&stub).tracked = tracked;
+        assert_eq!(step(&gate, Timestamp::EPOCH).await, None);
+    }
+    lock(&stub).tracked = payment("SUCCEEDED", PREIMAGE);
+    let ended = step(&gate, Timestamp::EPOCH).await;
+    assert!(matches!(ended, Some(InstructionProgress::Done { .. })), "{ended:?}");
+    assert!(lock(&stub).sent.is_empty());
+}

@@ -10,7 +10,9 @@ use super::{
     Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
     WeightUnits, build, build_batch, cancel, cash, cpfp, fan_out, fee,
     multisig::{self, ScriptType},
-    replace, select, weight_with,
+    replace, select,
+    selection::check_bumpable,
+    weight_with,
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, plan::Utxos,
@@ -270,7 +272,22 @@ pub(super) fn select_utxos(
         selected => selected,
     };
     let total = payer.total.get(&intent.asset).copied().unwrap_or_default();
-    selected.map_err(|error| selection_error(chain.network, &error, total))
+    let market = selection(SatPerKvb(tx_params.per_kvb).max(min_rate));
+    // A cold wallet that can't afford its higher rate pays the market's.
+    let selected = selected.or_else(|error| select(&market).map_err(|_| error));
+    let selected = selected.and_then(|selected| check_bumpable(&market, selected, total));
+    let classify = |error: SelectionError| selection_error(chain.network, &error, total);
+    let selected = selected.map_err(classify);
+    // High fees pass. An automatic transfer doesn't wait for that, because it is requested again.
+    if let Err(PlanError::Impossible(cause)) = &selected
+        && !request.is_automatic()
+    {
+        let cheapest = select(&selection(chain.relay_rate)).map_err(classify);
+        if !matches!(cheapest, Err(PlanError::Impossible(_))) {
+            return Err(PlanError::NotYet(reasons::plan_awaiting_lower_fees(cause.clone())));
+        }
+    }
+    selected
 }
 
 /// Classifies a coin selection failure. `total` includes funds that may become spendable later; if

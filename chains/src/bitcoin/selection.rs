@@ -13,6 +13,10 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
+/// The multiple of the market fee that a transaction's change should be able to pay: enough for a
+/// tenfold rise, even if that takes a CPFP child.
+const SURGE_FACTOR: u64 = 20;
+
 /// The input to [`select`]: the payment, its limits and the available UTXOs.
 #[derive(Clone, Debug)]
 pub struct SelectionRequest<'a> {
@@ -88,8 +92,8 @@ pub enum SelectionError {
 /// Change below the dust limit goes to the fee. If that would exceed the max fee, another UTXO is
 /// added so that the change is large enough for its own output.
 ///
-/// Fee bumps never add inputs, so they are paid from the change. If that is too small to reach the
-/// max fee, the smallest UTXO that closes the gap is added, if there is one.
+/// Fee bumps never add inputs, so they are paid from the change. If possible, UTXOs are added until
+/// that covers both the max fee and a surge in fees, for which a quorum may raise the max fee.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = SelectionTarget::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
@@ -106,10 +110,7 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
             let (change, fee) = goal.change_and_fee(inputs.len(), sum)?;
             if amount(fee) <= request.max_fee {
                 goal.check_dust(fee)?;
-                // If there is some change, the last free UTXO is better left for the next withdrawal.
-                if (change.is_none() || candidates.len() > 1)
-                    && let Some(utxo) = goal.bump_funding(&inputs, sum, candidates.as_slice())
-                {
+                if let Some(utxo) = goal.bump_funding(&inputs, sum, candidates.as_slice()) {
                     inputs.insert(&utxo.outpoint, utxo);
                     continue;
                 }
@@ -127,6 +128,46 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
             return Err(fee_error.unwrap_or(SelectionError::Insufficient { available, needed }));
         };
         inputs.insert(&utxo.outpoint, utxo);
+    }
+}
+
+/// Rejects a selection whose change can't fund fee bumps, if the wallet can do better later.
+///
+/// `market` is the request at the market rate. `total` includes the wallet's reserved UTXOs.
+pub(super) fn check_bumpable(
+    market: &SelectionRequest<'_>,
+    selected: CoinSelection,
+    total: Amount,
+) -> Result<CoinSelection, SelectionError> {
+    if !market.bumps_from_change() {
+        return Ok(selected);
+    }
+    let goal = SelectionTarget::from_request(market)?;
+    let fee = goal.min_fee(selected.inputs.len(), selected.change.is_some())?;
+    let available =
+        selected.inputs.iter().map(|utxo| utxo.amount).fold(Amount::ZERO, Amount::saturating_add);
+    let can_improve_to = |needed: Amount| available < needed && needed <= total;
+    let max_fee = market.max_fee;
+    // It is underpriced from the start, and raising the max fee can't add inputs once it is signed.
+    if amount(fee) > max_fee && can_improve_to(market.amount.saturating_add(surge(fee))) {
+        return Err(SelectionError::AboveMaxFee { fee: amount(fee), max_fee });
+    }
+    // Every free UTXO is selected, so the rest of `total` is reserved, and its change will return.
+    let needed = market.amount.saturating_add(max_fee.min(surge(fee)));
+    if selected.inputs.len() == market.utxos.len() && can_improve_to(needed) {
+        return Err(SelectionError::Insufficient { available, needed });
+    }
+    Ok(selected)
+}
+
+fn surge(fee: u64) -> Amount {
+    amount(fee.saturating_mul(SURGE_FACTOR))
+}
+
+impl SelectionRequest<'_> {
+    /// Bitcoin Cash has no fee market, and with `subtract_fee` the recipient pays for fee bumps.
+    const fn bumps_from_change(&self) -> bool {
+        !self.chain.cash && !self.subtract_fee
     }
 }
 
@@ -200,26 +241,40 @@ impl<'a> SelectionTarget<'a> {
         fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)
     }
 
-    /// Returns the smallest of `unused` (sorted largest first) that lets the change fund fee bumps up
-    /// to the max fee. `None` if `inputs`, which total `sum`, already do, or if no UTXO would.
+    /// Returns which of `candidates` (sorted largest first) to add so that the change can fund fee
+    /// bumps. `None` if `inputs`, which total `sum`, already can, or if no UTXO would help.
+    ///
+    /// The lower of the max fee and a surge is essential. The higher is worth only one more input.
     fn bump_funding<'u>(
         &self,
         inputs: &BTreeMap<&OutPoint, &Utxo>,
         sum: u64,
-        unused: &[&'u Utxo],
+        candidates: &[&'u Utxo],
     ) -> Option<&'u Utxo> {
-        let SelectionRequest { chain, subtract_fee, max_fee, .. } = *self.request;
-        let fee = self.min_fee(inputs.len().checked_add(1)?, true).ok()?;
-        // Bitcoin Cash has no fee bumps, and with `subtract_fee` the recipient pays for them.
-        if chain.cash || subtract_fee || amount(fee) >= max_fee {
+        let max_fee = self.request.max_fee;
+        let fee = self.min_fee(inputs.len(), true).ok()?;
+        let next_fee = self.min_fee(inputs.len().checked_add(1)?, true).ok()?;
+        let outputs = amount(self.amount.checked_add(self.min_change)?);
+        let gap = |reserve: Amount| outputs.saturating_add(reserve).saturating_sub(amount(sum));
+        let is_funded = gap(max_fee.max(surge(fee))).is_zero();
+        if is_funded || !self.request.bumps_from_change() || amount(next_fee) >= max_fee {
             return None;
         }
-        let target = max_fee.checked_add(amount(self.amount.checked_add(self.min_change)?))?;
-        let gap = target.checked_sub(amount(sum)).filter(|gap| !gap.is_zero())?;
-        unused
-            .iter()
-            .copied()
-            .rfind(|utxo| utxo.amount >= gap && !inputs.contains_key(&utxo.outpoint))
+        let mut unused = candidates.to_vec();
+        unused.retain(|utxo| !inputs.contains_key(&utxo.outpoint));
+        let smallest_for =
+            |reserve: Amount| unused.iter().copied().rfind(|utxo| utxo.amount >= gap(reserve));
+        let ample = smallest_for(max_fee.max(surge(next_fee)));
+        if gap(max_fee.min(surge(fee))).is_zero() {
+            // The last free UTXO is better left for the next withdrawal.
+            return ample.filter(|_| unused.len() > 1);
+        }
+        // A smaller UTXO could lower the fee rate that the transaction can reach.
+        let spare_per_input =
+            sum.saturating_sub(self.amount).checked_div(u64::try_from(inputs.len()).ok()?)?;
+        let min_useful = amount(spare_per_input).max(gap(amount(next_fee)));
+        let largest = unused.first().copied().filter(|utxo| utxo.amount >= min_useful);
+        ample.or_else(|| smallest_for(max_fee.min(surge(next_fee)))).or(largest)
     }
 
     /// Returns the total that the inputs must reach, given their count and current `sum`.

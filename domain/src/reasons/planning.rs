@@ -26,6 +26,8 @@ crate::define_reasons! {
     plan_utxos_insufficient(needed: AssetAmount, available: AssetAmount) =
         "the transfer needs {needed}, but the UTXOs that are economical to spend hold only \
          {available}";
+    plan_awaiting_lower_fees(cause: Reason) =
+        "waiting for lower network fees: at the current ones, {cause}";
     plan_utxos_below_amount() =
         "the unreserved UTXOs don't cover the amount";
     plan_too_many_utxos() =

@@ -47,7 +47,8 @@ fn change_that_would_be_dust_goes_to_the_fee() {
 fn a_utxo_is_added_if_dust_change_would_exceed_the_max_fee() {
     let utxos = [utxo(1, 100_600), utxo(2, 50_000)];
     let mut wanted = request(bitcoin(), TO, 100_000, &utxos);
-    assert_eq!(select(&wanted).map(|plan| plan.fee), Ok(sats(600)));
+    let alone = request(bitcoin(), TO, 100_000, &utxos[..1]);
+    assert_eq!(select(&alone).map(|plan| plan.fee), Ok(sats(600)));
     wanted.max_fee = sats(500);
     // Two inputs and change: 199.25 vbytes, rounded up to 200.
     assert_eq!(select(&wanted).map(|plan| (plan.inputs.len(), plan.fee)), Ok((2, sats(400))));
@@ -212,13 +213,28 @@ fn the_smallest_sufficient_utxo_is_added_to_fund_fee_bumps() {
         adjust(&mut wanted);
         select(&wanted).unwrap().inputs.iter().map(|utxo| utxo.amount.units()).sum::<u128>()
     };
-    // The change must stay above the dust limit of 330 at the max fee.
-    assert_eq!(spent(94_670, |_| ()), 100_000);
-    assert_eq!(spent(94_671, |_| ()), 102_000);
+    // The change must stay above the dust limit of 330 at 20 times the fee of 284, and at the max
+    // fee.
+    assert_eq!(spent(93_990, |_| ()), 100_000);
+    assert_eq!(spent(93_991, |_| ()), 109_000);
+    assert_eq!(spent(89_670, |wanted| wanted.max_fee = sats(10_000)), 100_000);
+    assert_eq!(spent(89_671, |wanted| wanted.max_fee = sats(10_000)), 102_000);
     assert_eq!(spent(99_700, |_| ()), 109_000);
     // It is only a preference, so it never makes a selection fail.
     assert_eq!(spent(99_700, |wanted| wanted.max_inputs = 1), 100_000);
     assert_eq!(spent(99_700, |wanted| wanted.max_fee = sats(399)), 100_000);
-    assert_eq!(spent(99_700, |wanted| wanted.max_fee = sats(60_000)), 100_000);
+    assert_eq!(spent(99_700, |wanted| wanted.max_fee = sats(60_000)), 109_000);
     assert_eq!(spent(99_000, |wanted| wanted.subtract_fee = true), 100_000);
+}
+
+#[test]
+fn several_utxos_or_the_last_one_fund_fee_bumps_but_tiny_ones_do_not() {
+    let inputs = |count: u32, units: u64| {
+        let others = (1..=count).map(|number| utxo(number, units));
+        let utxos: Vec<Utxo> = others.chain([utxo(0, 100_000)]).collect();
+        let mut wanted = request(bitcoin(), TO, 99_000, &utxos);
+        wanted.max_fee = sats(5_000);
+        select(&wanted).unwrap().inputs.len()
+    };
+    assert_eq!([inputs(9, 2_000), inputs(1, 50_000), inputs(9, 500)], [4, 2, 1]);
 }

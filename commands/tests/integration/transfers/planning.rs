@@ -279,6 +279,37 @@ async fn a_plan_waits_for_reserved_utxos_but_not_for_missing_funds() {
 }
 
 #[tokio::test]
+async fn a_withdrawal_that_only_high_fees_prevent_waits_for_lower_ones() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000]).await;
+    let nearly_all = ltc.intent(995_000, 5_000);
+    let dust_after_fee = Intent { subtract_fee: true, ..ltc.intent(16_000, 15_900) };
+    for intent in [nearly_all, dust_after_fee] {
+        let error = plan(&bus, &intent, rate(200_000)).unwrap_err();
+        assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+        plan(&bus, &intent, rate(20_000)).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_withdrawal_is_not_sent_without_change_for_fee_bumps_if_the_wallet_has_it() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000, 2_000_000]).await;
+    // This max fee is below the market, and leaves no room for the second input.
+    let error = plan(&bus, &ltc.intent(1_990_000, 1_000), rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::AboveMaxFee(_)), "{error:?}");
+    let (_, spends) = plan(&bus, &ltc.intent(1_990_000, 20_000), rate(10_000)).unwrap();
+    assert!(matches!(spends, Spends::Utxos(utxos) if utxos.len() == 2));
+
+    let transfer = bus.withdraw(&ltc, 100_000, 10_000).await;
+    let other = Intent { transfer, ..ltc.intent(100_000, 10_000) };
+    let planned = plan(&bus, &other, rate(10_000)).unwrap();
+    bus.run(authorize(&other, planned, key_of(&bus, &ltc), Protocol::FrostSecp256k1Tr)).await;
+    let error = plan(&bus, &ltc.intent(998_000, 20_000), rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+}
+
+#[tokio::test]
 async fn a_payment_that_needs_too_many_utxos_says_so() {
     let bus = initialized_bus().await;
     // An HSM signs 100 inputs at most.

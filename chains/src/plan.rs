@@ -223,7 +223,8 @@ impl Payer {
         let spend_next = accounts
             .flat_map(|account| state.cancellations.required_parents(account, wallet))
             .collect();
-        let funds = active_wallet.funds.for_transfer(request, &spend_next)?;
+        let mut funds = active_wallet.funds.for_transfer(request, &spend_next)?;
+        state.cancellations.leave_for_others(&mut funds, request, &spend_next);
         let total = |asset| match &funds {
             Funds::Utxos(utxos) if request.is_automatic() => utxos.free.sum(asset),
             Funds::Balance(balance) if request.is_automatic() => {

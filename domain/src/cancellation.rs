@@ -17,7 +17,7 @@ use crate::{
     attestation::{Attestations, AttestedFact},
     decision, reasons,
     transfer::{Transfer, TransferEvent, TransferRequest},
-    wallet::{OutPoint, Utxo, Wallet, tokens_in},
+    wallet::{Funds, OutPoint, Utxo, Wallet, tokens_in},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,9 +90,16 @@ impl<'a> ConfirmedTransaction<'a> {
         let has_change =
             |(asset, sum): (&Asset, &Amount)| leaving.get(asset).is_none_or(|amount| sum > amount);
         let change_wallet = reserved.iter().any(has_change).then_some(wallet);
+        // Tokens leave with an automatic transfer, so only the native asset counts as its change.
+        let is_rebalance_with_change = request.is_automatic()
+            && request.has_change()
+            && reserved.get_key_value(&asset).is_some_and(has_change);
         // The funds of an internal transfer belong to no account.
         let (wallet, paid, returned) = match &request.internal {
-            Some(internal) if !is_canceled => (Some(internal.to), Amount::ZERO, Amount::ZERO),
+            // Following a rebalance would leave the account only the colder wallet to withdraw from.
+            Some(internal) if !is_canceled && !is_rebalance_with_change => {
+                (Some(internal.to), Amount::ZERO, Amount::ZERO)
+            }
             Some(_) => (change_wallet, Amount::ZERO, Amount::ZERO),
             None if is_canceled => (change_wallet, Amount::ZERO, amount),
             None => (change_wallet, paid, Amount::ZERO),
@@ -192,6 +199,34 @@ impl Cancellations {
     /// Returns whether some account's next withdrawal must spend an output of `transaction`.
     pub(crate) fn is_required_parent(&self, transaction: &Txid) -> bool {
         self.0.values().any(|returned_by| returned_by.contains_key(transaction))
+    }
+
+    /// Removes the UTXOs that other accounts must spend from a transfer's `candidates`, if another
+    /// one amply covers it. Otherwise a busy wallet could keep those accounts waiting indefinitely.
+    ///
+    /// `own` is the transfer's own [`Self::required_parents`].
+    pub fn leave_for_others(
+        &self,
+        candidates: &mut Funds,
+        request: &TransferRequest,
+        own: &BTreeSet<&Txid>,
+    ) {
+        let Funds::Utxos(utxos) = candidates else { return };
+        if self.0.is_empty() || request.is_automatic() || !request.intent.asset.is_native() {
+            return;
+        }
+        let (required, rest): (Vec<Utxo>, Vec<Utxo>) =
+            utxos.free.values().cloned().partition(|utxo| {
+                self.is_required_parent(&utxo.outpoint.txid) && !own.contains(&utxo.outpoint.txid)
+            });
+        // Twice the cost leaves valid change on every network.
+        let cost = request.intent.amount.saturating_add(request.intent.max_fee);
+        let ample = cost.saturating_add(cost);
+        if rest.iter().any(|utxo| utxo.tokens.is_empty() && utxo.amount >= ample) {
+            for utxo in &required {
+                utxos.free.remove(&utxo.outpoint);
+            }
+        }
     }
 
     /// Returns the transactions of which the account's next withdrawal from `wallet` must spend an

@@ -178,7 +178,7 @@ impl FreeUtxos {
     }
 
     /// Returns `None` if the UTXO is not present.
-    pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
+    pub(crate) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
         let utxo = self.by_outpoint.remove(outpoint)?;
         self.native.remove(utxo.amount, outpoint).ok()?;
         for (asset, amount) in &utxo.tokens {

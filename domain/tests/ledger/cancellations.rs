@@ -254,3 +254,18 @@ fn adding_observers_later_does_not_lift_the_restriction() {
         ErrorCode::Cancellation,
     );
 }
+
+#[test]
+fn other_accounts_spend_a_cancellations_output_only_if_they_need_it() {
+    for (amount, is_own, candidates) in [(1_000, false, 2), (1_000, true, 3), (700_000, false, 3)] {
+        let mut ledger = canceled_withdrawal_of(2_500);
+        ledger.approve_transfer(2, LTC_WALLET, amount);
+        let state = &ledger.state;
+        let request = state.transfers[&transfer(2)].request().unwrap();
+        let account = if is_own { LTC_ACCOUNT } else { ETH_ACCOUNT };
+        let own = state.cancellations.required_parents(account, LTC_WALLET);
+        let mut funds = state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
+        state.cancellations.leave_for_others(&mut funds, request, &own);
+        assert_eq!(funds.utxos().unwrap().free.len(), candidates, "{amount}, {is_own}");
+    }
+}

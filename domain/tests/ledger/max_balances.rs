@@ -298,3 +298,24 @@ fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(max_balance)));
     assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, ETH), Ok(None));
 }
+
+#[test]
+fn a_cancellations_refund_stays_withdrawable_after_a_rebalance() {
+    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]);
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xea)), |policy| {
+        policy.rules.retain(|rule| rule.id != label("cleared"));
+    });
+    ledger.start_signing(2, LTC_WALLET, 5_000);
+    ledger.run(stuck::authorize_return(&ledger, 2, 2, ReturnPurpose::Cancellation, 900));
+    ledger.run(stuck::sign(2, 2));
+    ledger.run(stuck::canceled(2, 2, 900, stuck::change(2, 2, 599_100)));
+    let rebalance = excess(&ledger, 1, 1_000_000, 3);
+    let spends = Spends::Utxos(rebalance.internal.utxos.clone());
+    ledger.run(Command::RequestInternalTransfer(rebalance));
+    let attempt = attempt_of(LTC_WALLET, 1);
+    ledger.run(Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends });
+    ledger.run(signed(1, 1));
+    ledger.run(confirm(1, 1, 999_500, Some(799_100)));
+    assert_eq!(ledger.state.cancellations.required_parents(LTC_ACCOUNT, LTC_WALLET).len(), 1);
+    ledger.approve_transfer(3, LTC_WALLET, 5_000);
+}

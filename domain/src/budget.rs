@@ -47,7 +47,7 @@ struct Reservation {
 
 impl Reservation {
     /// Returns whether the reservation counts against the budget. A reopened transfer counts only
-    /// once it has a cancellation, so that several reopened transfers don't block each other.
+    /// once it has a new attempt, so that several reopened transfers don't block each other.
     fn counts(&self) -> bool {
         !self.is_reopened || !self.cost.is_zero()
     }
@@ -96,20 +96,16 @@ impl FeeBudget {
     }
 
     /// Reopens an internal transfer that a reorg reverted. Its earlier attempts are already
-    /// counted, and only a cancellation can follow them.
+    /// counted.
     pub(crate) fn reopen(&mut self, id: TransferId, max_cost: Amount) {
         self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: true });
     }
 
-    /// Checks the first cancellation of a reopened transfer as if it were a new internal transfer.
+    /// Checks the first new attempt of a reopened transfer as if it were a new internal transfer.
     ///
     /// Otherwise a compromised server could report many cheap transfers as confirmed and then as
-    /// reverted, and cancel each at its max fee once users had approved canceling it.
-    pub(crate) fn check_cancellation(
-        &self,
-        id: TransferId,
-        total: AssetAmount,
-    ) -> Result<(), Refusal> {
+    /// reverted, and replace each at its max fee.
+    pub(crate) fn check_reopened(&self, id: TransferId, total: AssetAmount) -> Result<(), Refusal> {
         let uncounted = self.in_flight.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.max_cost, total))
     }
@@ -183,15 +179,12 @@ mod tests {
         for n in 1..=3 {
             budget.reopen(id(n), Amount::new(60));
         }
-        budget.check_cancellation(id(1), TOTAL_LTC).unwrap();
+        budget.check_reopened(id(1), TOTAL_LTC).unwrap();
         budget.attempt(id(1), Amount::new(30), FundsModel::AccountWithNonce);
-        budget.check_cancellation(id(1), TOTAL_LTC).unwrap();
-        assert_eq!(
-            budget.check_cancellation(id(2), TOTAL_LTC).unwrap_err().code,
-            ErrorCode::Budget
-        );
+        budget.check_reopened(id(1), TOTAL_LTC).unwrap();
+        assert_eq!(budget.check_reopened(id(2), TOTAL_LTC).unwrap_err().code, ErrorCode::Budget);
         budget.end(id(1));
-        budget.check_cancellation(id(2), TOTAL_LTC).unwrap();
+        budget.check_reopened(id(2), TOTAL_LTC).unwrap();
     }
 
     /// After that, it counts at the fee of its most expensive attempt.

@@ -27,7 +27,7 @@ use crate::{
     order::RecentOrders,
     policy::Policy,
     price::Prices,
-    proposal::{Opened, Proposal, ProposalEvent, Subject},
+    proposal::{Opened, Proposal, ProposalEvent, Subject, Votes},
     reconciliation::Reconciliation,
     reserves::{Reserves, ReservesEvent},
     screening::{Screening, ScreeningSubject},
@@ -781,6 +781,14 @@ impl State {
         Ok(())
     }
 
+    /// Returns the votes that approved an open transfer, even if a confirmation has closed its
+    /// proposal. `None` if it isn't approved yet, or needs no approval.
+    pub fn approval_of(&self, request: &TransferRequest) -> Option<&Votes> {
+        let attempts = self.transfer(request.intent.transfer).watched();
+        let retained = attempts.and_then(|attempts| attempts.retained_votes.as_deref());
+        retained.or_else(|| self.proposal(request.proposal?).approved_votes())
+    }
+
     /// Stores a confirmed transfer's reserved funds and holds with it, so that they can be restored
     /// after a reorg.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
@@ -788,8 +796,9 @@ impl State {
         let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
         let hold = |account| Some((account, *self.active_account(account).ok()?.holds.get(&id)?));
         let holds = request.accounts_with_holds().into_iter().filter_map(hold).collect();
+        let votes = self.approval_of(request).cloned().map(Box::new);
         if let Some(transfer) = self.transfers.get_mut(&id) {
-            transfer.record_spent(spent, holds);
+            transfer.record_spent(spent, holds, votes);
         }
     }
 
@@ -879,7 +888,8 @@ impl State {
             self.usage.count(usage::CountedRequest::from_event(requested, time));
         } else if self.releases_velocity(id) {
             self.usage.free(id);
-        } else if transfer.is_over() {
+        } else if !transfer.is_open() {
+            // Until it is finalized, signers may evaluate it again, without later requests.
             self.usage.settle(id);
         }
     }

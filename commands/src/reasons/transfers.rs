@@ -1,7 +1,7 @@
 //! Why a transfer waits, is stuck, or can't be planned.
 
 use strongroom_domain::{
-    BlockHash, Network, Reason, Timestamp, TransferId, Txid, reason::AssetAmount,
+    BlockHash, Network, Reason, Timestamp, TransferId, Txid, reason::AssetAmount, wallet::OutPoint,
 };
 
 strongroom_domain::define_reasons! {
@@ -78,8 +78,14 @@ strongroom_domain::define_reasons! {
     own_node_intervention_needed(advice: &str) =
         "the Lightning node needs manual intervention",
         next "Follow the Lightning gate's advice: {advice}";
-    stuck_approvals_consumed() =
-        "the transaction is stuck, and its fee can't be bumped because its approvals are used up";
+    stuck_after_reorg() =
+        "the transaction is stuck, and can't be replaced safely after a reorg";
+    stuck_output_spent(utxo: &OutPoint) =
+        "waiting for lower fees, because a fee bump would invalidate the transfer that spends {utxo}";
+    awaiting_reverted_input(utxo: &OutPoint) =
+        "waiting for input {utxo}, which a reorg removed, to confirm again",
+        next "If a conflicting transaction has confirmed instead, propose to cancel the transfer \
+         with that transaction's ID and this UTXO";
     replacement_lacks_signers() =
         "too few signers are reachable to sign a replacement transaction";
     stuck_replacement_would_fail(cause: Reason) =

@@ -32,6 +32,7 @@ mod fees;
 mod give_up;
 mod overdue;
 mod plan;
+mod reorg;
 mod replace;
 mod resimulate;
 mod sequencer;

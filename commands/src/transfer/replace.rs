@@ -155,13 +155,8 @@ impl Transfers {
         {
             return Ok(next);
         }
-        // A reorg has reverted the payment. Its confirmation used up the approvals, so signers sign
-        // nothing but a cancellation.
-        let may_cancel =
-            attempts.is_cancellation_approved() || (cancels && attempts.can_be_canceled());
-        if attempts.undone.is_some() && !may_cancel {
-            let reason = reasons::stuck_approvals_consumed();
-            return Ok(Next::Wait(self.wait(self.settings.look_every, reason)));
+        if let Some(next) = self.wait_after_reorg(attempts, cancels) {
+            return Ok(next);
         }
         if let Some(wait) = self.must_expire(id)? {
             return Ok(Next::Wait(wait));
@@ -292,14 +287,16 @@ impl Transfers {
         self.signers.choose(attempts.current.key, participants, threshold)
     }
 
-    /// Returns whether the current attempt pays less than the market rate. A CPFP child counts
-    /// together with its parent.
+    /// Returns whether the newest signed attempt pays less than the market rate. A CPFP child
+    /// counts together with its parent.
     pub(super) async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let family = planner(network)?;
         let tx_params = self.replacement_params(attempts).await?;
-        let current = &attempts.current.unsigned;
-        let is_underpriced = if let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns
+        // After a reorg, the current attempt may be one that was never signed.
+        let Some(newest) = attempts.complete.values().next_back() else { return Ok(false) };
+        let current = &newest.authorized.unsigned;
+        let is_underpriced = if let Some(ReturnPurpose::Cpfp { parent }) = newest.returns
             && let Some(parent) = attempts.complete.get(&parent)
         {
             family.is_package_underpriced(network, &parent.authorized.unsigned, current, &tx_params)

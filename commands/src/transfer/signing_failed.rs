@@ -389,8 +389,7 @@ impl Transfers {
             let members = withdrawals
                 .filter_map(|withdrawal| state.transfers.get(&withdrawal.transfer)?.request());
             members.chain([&attempts.request]).all(|request| {
-                let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
-                let votes = proposal.and_then(|proposal| proposal.votes());
+                let votes = state.approval_of(request);
                 votes.is_none_or(|votes| now >= votes.opened.approval_ends_at())
             })
         })

@@ -88,6 +88,9 @@ impl Transfers {
         if let Some(next) = self.resolve_sequencer_rejection(id, attempts, rejection).await? {
             return Ok(next);
         }
+        if let Some(next) = self.wait_for_reverted_input(attempts) {
+            return Ok(next);
+        }
         if rejection.reason == RejectionReason::Conflicting {
             let reason =
                 reasons::stuck_behind_mempool_conflict().with_diagnostic(&rejection.message);

@@ -9,11 +9,11 @@
 //! or a CPFP child. A *batch* pays several approved transfers, its *members*, in one transaction.
 
 use crate::{
-    Amount, Asset, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, Tokens, TransferId,
-    WalletId, decision,
+    Amount, Asset, ErrorCode, Intent, Refusal, State, Timestamp, Tokens, TransferId, WalletId,
+    decision,
     key::ActiveKey,
     policy::Quorums,
-    proposal::{Approved, Proposal, ProposedTransfer, Subject, Votes},
+    proposal::{Approved, ProposedTransfer, Subject, Votes},
     reasons,
     transfer::{AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferRequest},
     usage::LateRequests,
@@ -245,18 +245,19 @@ fn check_cancellation(
     if attempts.can_be_canceled() {
         return Ok(());
     }
-    find_approval(state, attempts.cancellation_approved_by, valid_at).map(drop)
+    let votes =
+        attempts.cancellation_approved_by.and_then(|id| state.proposal(id).approved_votes());
+    valid_approval(state, votes, valid_at).map(drop)
 }
 
-/// Returns the votes on a proposal, provided that it is approved, its approval has not expired at
+/// Returns an approved proposal's votes, provided that it exists, its approval has not expired at
 /// `valid_at`, and enough of its votes still count.
-fn find_approval(
+fn valid_approval<'log>(
     state: &State,
-    proposal: Option<ProposalId>,
+    votes: Option<&'log Votes>,
     valid_at: Timestamp,
-) -> Result<&Votes, Refusal> {
-    let proposal = proposal.and_then(|id| state.proposals.get(&id));
-    let Some(Proposal::QuorumReached(votes)) = proposal else {
+) -> Result<&'log Votes, Refusal> {
+    let Some(votes) = votes else {
         return ErrorCode::SignerQuorum.refuse(reasons::quorum_approval_missing());
     };
     if valid_at >= votes.opened.approval_ends_at() {
@@ -275,7 +276,7 @@ fn check_approval(
     now: Timestamp,
     valid_at: Timestamp,
 ) -> Result<u64, Refusal> {
-    let votes = find_approval(state, request.proposal, valid_at)?;
+    let votes = valid_approval(state, state.approval_of(request), valid_at)?;
     let Subject::Transfer(ProposedTransfer { intent, .. }) = &votes.opened.subject else {
         return ErrorCode::SignerQuorum.refuse(reasons::approval_not_for_transfer());
     };
@@ -357,20 +358,23 @@ pub(super) fn required_delay_by_own_clock(
         let reason = reasons::policy_denies_by_signer_clock(code, reason);
         Refusal::new(ErrorCode::SignerClock, reason)
     })?;
-    match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::votes) {
+    match state.approval_of(request) {
         Some(votes) => check_quorums(state, votes, quorums).map(|()| decided.delay_s),
         None => ErrorCode::SignerQuorum.refuse(reasons::quorum_approval_missing()),
     }
 }
 
-/// Checks that each paying account holds exactly the amount that the request reserved.
+/// Checks that each paying account holds exactly the amount that the request reserved. After a
+/// reorg it may hold less, because the confirmation released the unused part of the max fee.
 fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let intent = &request.intent;
+    let is_reverted = state.transfer(intent.transfer).is_reverted();
     let is_held = |(asset, needed): (&Asset, &Amount)| {
         let account = state.accounts.get(&intent.payer(*asset));
         let active_account = account.and_then(|account| account.active().ok());
-        active_account.and_then(|active_account| active_account.holds.get(&intent.transfer))
-            == Some(needed)
+        active_account
+            .and_then(|active_account| active_account.holds.get(&intent.transfer))
+            .is_some_and(|held| held == needed || is_reverted)
     };
     if request.held()?.iter().all(is_held) {
         Ok(())

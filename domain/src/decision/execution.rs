@@ -10,7 +10,7 @@
 
 use super::{
     DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, issuer_freezes,
-    overdrafts, proposal, signers, stuck,
+    overdrafts, proposal, reorg, signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
@@ -119,7 +119,10 @@ pub(super) fn authorize(
     let reserve_balance = |account_nonce| {
         let transfer = id;
         let from = request.sender();
-        let sums = request.to_reserve()?;
+        let sums = match reorg::restored_sums(state, request) {
+            Some(restored) => restored.clone(),
+            None => request.to_reserve()?,
+        };
         // Never the server's choice: a fee charged to the wrong address would leave a surplus
         // there, which it could credit as a balance deposit.
         let own_pays_fee = request.omnibus_pays_fee();
@@ -141,7 +144,7 @@ pub(super) fn authorize(
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     overdrafts::check_funded(state, request, None)?;
     let events = state.decide_transfer(id, transfer::Command::Authorize(attempt))?;
-    Ok(reserved.and(events))
+    Ok(reserved.and(reorg::fund_fee_bump(state, request, events, now)?))
 }
 
 /// Records a multisig cosigner's partial signature, which `chains` has verified. `partial.place` is

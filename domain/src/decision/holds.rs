@@ -4,12 +4,13 @@
 //! token transfer has two holds, in two accounts: one for the token and one for the fee in the
 //! native asset. A fee subsidy adds one in the gas station account.
 
-use super::DecisionResult;
+use super::{DecisionResult, Events};
 use crate::{
     AccountId, Amount, AssetAmounts, Intent, State,
     account::{self, Charge},
     transfer::{ConfirmedTransfer, TransferRequest},
 };
+use std::collections::BTreeMap;
 
 /// Places a hold for each amount in `sums`, on the account that pays in that asset.
 pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
@@ -98,4 +99,35 @@ pub(super) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionRes
         .into_iter()
         .map(restore)
         .collect()
+}
+
+/// Raises the holds of a reverted transfer, and of a batch's members, back toward the fee limit.
+/// An account that has spent its balance since doesn't hold up the transfer: see [`charges`].
+pub(super) fn replenish(state: &State, request: &TransferRequest) -> DecisionResult {
+    let native = request.intent.network().native_asset();
+    let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);
+    // Several members can share an account.
+    let mut available = BTreeMap::<AccountId, Amount>::new();
+    let mut events = Events::default();
+    for transfer in members.chain([request.intent.transfer]) {
+        let request = state.request(transfer)?;
+        for id in request.accounts_with_holds() {
+            let account = state.active_account(id)?;
+            let full = if id == request.intent.fee_account {
+                request.held()?.get(&native).copied().unwrap_or_default()
+            } else {
+                request.subsidy_from(id)
+            };
+            let held = account.holds.get(&transfer).copied().unwrap_or_default();
+            let left = available.entry(id).or_insert_with(|| account.available());
+            let more = full.saturating_sub(held).min(*left);
+            if !more.is_zero() {
+                *left = left.saturating_sub(more);
+                let raise =
+                    account::Command::RaiseHold { transfer, amount: held.saturating_add(more) };
+                events = events.and(state.decide_account(id, raise)?);
+            }
+        }
+    }
+    Ok(events)
 }

@@ -137,8 +137,8 @@ pub(super) fn request(
     Ok(events.and(holds::place(state, intent, &intent.max_fee_amounts())?))
 }
 
-/// Refuses to cancel an internal transfer if the fee budget no longer covers that. Other transfers
-/// pass.
+/// Refuses to cancel or bump a reverted internal transfer if the fee budget no longer covers that.
+/// Other transfers pass.
 pub(super) fn check_budget(
     state: &State,
     request: &TransferRequest,
@@ -155,7 +155,7 @@ pub(super) fn check_budget(
             .map_or(Amount::ZERO, |gas_station| gas_station.per_day);
         (budget.on(now), total)
     };
-    budget.check_cancellation(intent.transfer, intent.network().native_asset().amount(total))
+    budget.check_reopened(intent.transfer, intent.network().native_asset().amount(total))
 }
 
 /// Checks that an internal transfer has a permitted destination and is worth its fee.

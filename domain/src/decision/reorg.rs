@@ -4,11 +4,11 @@
 //! stay reserved until the chain has again settled which of the transfer's transactions takes
 //! effect.
 
-use super::{DecisionResult, holds, internal_transfers, issuer_freezes, own_node};
+use super::{DecisionResult, Events, holds, internal_transfers, issuer_freezes, own_node};
 use crate::{
-    ErrorCode, Refusal, State, TransferId, reasons,
-    transfer::{self, ConfirmedTransfer, Transfer},
-    wallet::{self, Reservation, ReservationRestored, SpentFunds},
+    AssetAmounts, ErrorCode, Refusal, State, Timestamp, TransferId, reasons,
+    transfer::{self, ConfirmedTransfer, Transfer, TransferRequest},
+    wallet::{self, Reservation, ReservationRaised, ReservationRestored, SpentFunds},
 };
 
 /// Reverts a confirmed transfer whose block is no longer on the chain.
@@ -52,4 +52,40 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
 pub(super) fn finalize(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
     Ok(events.and(issuer_freezes::follow_finalized(state, id)?))
+}
+
+/// Returns what a reverted transfer has reserved on an account-based network. `None` for any other
+/// transfer.
+pub(super) fn restored_sums<'a>(
+    state: &'a State,
+    request: &TransferRequest,
+) -> Option<&'a AssetAmounts> {
+    let id = request.intent.transfer;
+    let balance = state.active_wallet(request.intent.wallet).ok()?.funds.balance().ok()?;
+    state.transfer(id).is_reverted().then_some(&balance.reserved.get(&id)?.sums)
+}
+
+/// Extends the events that authorize a fee bump. If the transfer was reverted, its confirmation
+/// released the unused part of the fee limit, which the bump needs back: in the fee budget, the
+/// accounts and the wallet.
+pub(super) fn fund_fee_bump(
+    state: &State,
+    request: &TransferRequest,
+    authorized: Events,
+    now: Timestamp,
+) -> DecisionResult {
+    let transfer = request.intent.transfer;
+    // A repeated command has no events.
+    if authorized.0.is_empty() || !state.transfer(transfer).is_reverted() {
+        return Ok(authorized);
+    }
+    internal_transfers::check_budget(state, request, now)?;
+    let events = authorized.and(holds::replenish(state, request)?);
+    let sums = request.to_reserve()?;
+    let native = request.intent.network().native_asset();
+    if restored_sums(state, request).is_none_or(|held| held.get(&native) >= sums.get(&native)) {
+        return Ok(events);
+    }
+    let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer, sums });
+    Ok(events.and(state.decide_wallet(request.intent.wallet, raise)?))
 }

@@ -49,7 +49,9 @@ pub(super) fn authorize_return(
         return ErrorCode::AttemptState
             .refuse(reasons::network_has_no_cancellation(wallet.network));
     }
-    state.decide_transfer(id, transfer::Command::Return(returned))
+    let cancels = returned.returns == ReturnPurpose::Cancellation;
+    let events = state.decide_transfer(id, transfer::Command::Return(returned))?;
+    if cancels { Ok(events) } else { super::reorg::fund_fee_bump(state, request, events, now) }
 }
 
 /// Speeds a transfer up. This needs no approval, because the max fee stays the same.

@@ -143,6 +143,11 @@ impl Proposal {
         }
     }
 
+    /// Returns the proposal and its votes while it is approved.
+    pub(crate) fn approved_votes(&self) -> Option<&Votes> {
+        self.votes().filter(|_| matches!(self, Self::QuorumReached(_)))
+    }
+
     /// Returns the name of the current state, such as `open` or `approved`.
     pub const fn name(&self) -> &'static str {
         match self {

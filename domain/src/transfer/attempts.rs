@@ -17,8 +17,8 @@ use super::{
     Unfunded,
 };
 use crate::{
-    Amount, Bytes, ErrorCode, Intent, Priority, ProposalId, Refusal, Txid, deposit::BlockRef,
-    reasons,
+    Amount, Bytes, ErrorCode, FundsModel, Intent, Priority, ProposalId, Refusal, Txid,
+    deposit::BlockRef, proposal::Votes, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +52,13 @@ pub struct Attempts {
     /// The block that contained the payment, if a reorg reverted it after it was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<BlockRef>,
+    /// The votes of the proposal that the first confirmation closed. Signers check a fee bump
+    /// after a reorg against them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained_votes: Option<Box<Votes>>,
+    /// Whether the transfer was being canceled when a payment confirmed that a reorg then reverted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_being_canceled: bool,
     /// The attempt whose fee a user last asked to bump.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sped_up: Option<u32>,
@@ -88,6 +95,8 @@ impl Attempts {
             superseded: BTreeMap::new(),
             cancellation_approved_by: None,
             undone: None,
+            retained_votes: None,
+            was_being_canceled: false,
             sped_up: None,
             is_unfunded: false,
         }
@@ -287,10 +296,20 @@ impl Attempts {
             .refuse(reasons::attempt_out_of_sequence(next.attempt, self.current.attempt))
     }
 
-    /// Refuses further payments after a reorg, because the first confirmation consumed the
-    /// approvals.
+    /// Returns whether a reorg has ruled out further payment attempts.
+    ///
+    /// A compromised server can invent a confirmation and its reorg. That must neither override a
+    /// decision to cancel, nor yield an attempt that the chain would accept besides the first.
+    pub const fn is_barred_by_reorg(&self) -> bool {
+        let attempts_conflict = match self.request.intent.network.funds() {
+            FundsModel::Utxo | FundsModel::AccountWithNonce | FundsModel::AccountWithMarker => true,
+            FundsModel::AccountWithExpiry | FundsModel::NodeBalance => false,
+        };
+        self.undone.is_some() && (self.was_being_canceled || !attempts_conflict)
+    }
+
     fn check_payable(&self) -> Result<(), Refusal> {
-        if self.undone.is_none() {
+        if !self.is_barred_by_reorg() {
             return Ok(());
         }
         ErrorCode::TransferState.refuse(reasons::transfer_reverted_by_reorg())

@@ -7,6 +7,7 @@
 use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::{
     AccountId, Amount,
+    proposal::Votes,
     wallet::{OutPoint, SpentFunds},
 };
 use serde::{Deserialize, Serialize};
@@ -41,20 +42,30 @@ impl ConfirmedTransfer {
     /// decision to cancel is discarded, because the payment has since been reported as confirmed.
     pub(super) fn attempts_to_resume(self, reverted: &Reverted) -> Attempts {
         let undone = Some(reverted.block.clone());
-        Attempts { undone, cancellation_approved_by: None, is_unfunded: false, ..self.attempts }
+        let was_being_canceled =
+            self.attempts.was_being_canceled || self.attempts.is_cancellation_decided();
+        Attempts {
+            undone,
+            was_being_canceled,
+            cancellation_approved_by: None,
+            is_unfunded: false,
+            ..self.attempts
+        }
     }
 }
 
 impl Transfer {
-    /// Saves the wallet's reservation and the accounts' holds so that a reorg can restore them.
-    /// Does nothing unless the transfer is confirmed.
+    /// Saves the wallet's reservation, the accounts' holds and the approvers' votes, which the
+    /// transfer needs again after a reorg. Does nothing unless the transfer is confirmed.
     pub(crate) fn record_spent(
         &mut self,
         spent: Option<SpentFunds>,
         holds: BTreeMap<AccountId, Amount>,
+        votes: Option<Box<Votes>>,
     ) {
         if let Self::Confirmed(payment) = self {
             (payment.spent, payment.holds) = (spent, holds);
+            payment.attempts.retained_votes = votes;
         }
     }
 }

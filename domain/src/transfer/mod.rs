@@ -210,6 +210,11 @@ impl Transfer {
         matches!(self, Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed))
     }
 
+    /// Returns whether a reorg has reverted the transfer, and it hasn't confirmed or ended since.
+    pub fn is_reverted(&self) -> bool {
+        self.attempts().is_some_and(|attempts| attempts.undone.is_some())
+    }
+
     /// Refuses a command that is invalid in the current state. Always returns
     /// [`ErrorCode::TransferState`].
     pub fn wrong_state<T>(&self) -> Result<T, Refusal> {

@@ -421,7 +421,9 @@ fn a_reorg_locks_each_members_funds_again() {
     }
     assert_eq!(states(&ledger), ["broadcast"; 3]);
     check_ledger_balances(&ledger, 0, 3_500);
-    ledger.refused(pay(&ledger, BATCH, 2, 900), ErrorCode::TransferState);
+    ledger.execute(pay(&ledger, BATCH, 2, 900)).unwrap();
+    ledger.authorized(BATCH, 2).unwrap();
+    check_ledger_balances(&ledger, 0, 6_000);
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
     check_ledger_balances(&ledger, 3_500, 0);
 }

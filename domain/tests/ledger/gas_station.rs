@@ -333,10 +333,14 @@ fn a_false_reorg_does_not_renew_the_budget() {
         complete_transfer(&mut ledger, n, collect(n));
     }
     ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).unwrap();
-    crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::cancel_on_chain(3));
     let signers = vec![signer(1), signer(3)];
     let attempt =
         AttemptAuthorized { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
+    let spends = ledger.state.wallets[&WALLET].active().unwrap().funds.spends(transfer(3)).unwrap();
+    let bump =
+        Command::AuthorizeAttempt { transfer: transfer(3), attempt: attempt.clone(), spends };
+    ledger.refused(bump, ErrorCode::Budget);
+    crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::cancel_on_chain(3));
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     let cancel = Command::AuthorizeReturn { transfer: transfer(3), returned };
     ledger.refused(cancel.clone(), ErrorCode::Budget);

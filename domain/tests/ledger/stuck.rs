@@ -549,9 +549,6 @@ fn a_reverted_withdrawal_stays_held_until_its_chain_decides() {
         if wallet == LTC_WALLET {
             assert_eq!(ledger.state.wallets[&wallet], before, "there is no change to spend");
         }
-        // The approval is already used, so no new payment attempt can be authorized or signed.
-        ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
-        ledger.refused(propose(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
         ledger.authorized(1, 1).unwrap_err();
         ledger.execute(confirm).unwrap();
         assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
@@ -559,6 +556,76 @@ fn a_reverted_withdrawal_stays_held_until_its_chain_decides() {
         assert_eq!(status(&ledger, 1), "confirmed");
         ledger.refused(undo(1), ErrorCode::TransferState);
     }
+}
+
+/// Confirms the first attempt of transfer 1 with a fee of 450, and reverts it.
+fn confirm_and_undo(ledger: &mut TestLedger) {
+    ledger.run(confirm_attempt(1, 1, None, 450, Vec::new()));
+    ledger.run(undo(1));
+}
+
+#[test]
+fn a_reverted_withdrawal_is_bumped_within_a_max_fee_that_can_be_raised() {
+    for wallet in [LTC_WALLET, ETH_WALLET] {
+        let mut ledger = TestLedger::funded();
+        let (before, _) = total_and_locked(&ledger, wallet);
+        pay_and_broadcast(&mut ledger, 1, wallet);
+        let reserved = ledger.state.wallets[&wallet].clone();
+        confirm_and_undo(&mut ledger);
+        confirm_and_undo(&mut ledger);
+        ledger.refused(pay(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
+        ledger.run(pay(&ledger, 1, 2, 1_000));
+        assert_eq!(ledger.authorized(1, 2), Ok(()));
+        assert_eq!(total_and_locked(&ledger, wallet), (before, 2_000));
+        assert_eq!(ledger.state.wallets[&wallet], reserved);
+        propose_and_approve(&mut ledger, 1, raise(1, 2_000));
+        ledger.run(pay(&ledger, 1, 3, 1_500));
+        assert_eq!(ledger.authorized(1, 3), Ok(()));
+        ledger.run(sign(1, 3));
+        ledger.run(confirm_attempt(1, 3, None, 1_500, Vec::new()));
+        assert_eq!(total_and_locked(&ledger, wallet), (before - 2_500, 0));
+    }
+}
+
+#[test]
+fn later_withdrawals_that_use_up_a_limit_and_the_balance_do_not_block_a_reverted_one() {
+    let mut ledger = TestLedger::on(Network::ETHEREUM_DEV);
+    let max = VelocityLimit::Amount { asset: ETH, units: Amount::new(598_550) };
+    let a_day = RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
+    let proposal = ProposalId(Uuid::from_u128(0x9a));
+    enact(&mut ledger, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    confirm_and_undo(&mut ledger);
+    ledger.approve_transfer(2, ETH_WALLET, 597_550);
+    ledger.run(pay(&ledger, 1, 2, 600));
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
+    ledger.run(sign(1, 2));
+    ledger.run(confirm_attempt(1, 2, None, 600, Vec::new()));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 150);
+}
+
+#[test]
+fn an_invented_reorg_allows_no_attempt_that_was_forbidden_before() {
+    let mut ledger = TestLedger::with_officers();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    let mut canceling = ledger.clone();
+    propose_and_approve(&mut canceling, 1, cancel_on_chain(1));
+    let mut tron = TestLedger::on(Network::TRON);
+    pay_and_broadcast(&mut tron, 1, ETH_WALLET);
+    for mut barred in [canceling, tron] {
+        for _ in 0..2 {
+            confirm_and_undo(&mut barred);
+            barred.refused(pay(&barred, 1, 2, 600), ErrorCode::TransferState);
+            barred.refused(propose(&barred, 2, raise(1, 2_000)), ErrorCode::TransferState);
+        }
+    }
+    confirm_and_undo(&mut ledger);
+    let (attempt, spends) = (attempt_with_fee(&ledger, 1, 2, 600), Spends::AccountNonce(1));
+    let next_nonce = Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends };
+    ledger.refused(next_nonce, ErrorCode::WalletReserved);
+    ledger.run(suspend(OLA, BEN));
+    ledger.run(pay(&ledger, 1, 2, 600));
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
 }
 
 #[test]

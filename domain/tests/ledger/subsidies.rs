@@ -180,10 +180,10 @@ fn a_reorg_refunds_the_client_and_the_gas_station() {
             ([0; 3], [2_000, 2_000, 1_000 + fee].map(Some))
         );
     }
-    // The approvals are used up, so only a cancellation could use another subsidy.
-    ledger.refused(subsidize(1, 3_500), ErrorCode::TransferState);
-    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.run(subsidize(1, 3_500));
+    bump_to_limit(&mut ledger, 3, 4_500);
+    ledger.run(confirm_first(3, 4_500));
+    assert_eq!(charged(&ledger), [2_000, 3_500, 0]);
 }
 
 /// The second gas station is also the fee account, as it usually is for tokens and gas top-ups.

@@ -384,8 +384,7 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     let tokens = state.tokens();
     let native = intent.network().native_asset();
     let fee = attempts.current.fee;
-    let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
-    let votes = proposal.and_then(|proposal| proposal.votes());
+    let votes = state.approval_of(request);
     let (about, approvers) = votes.map_or_else(
         || {
             // A key can gain an air-gapped participant while one of its batches is in flight.
@@ -441,8 +440,7 @@ fn refuse_if_custodian_approved(
     custodians: &BTreeSet<UserId>,
 ) -> Option<Refusal> {
     let request = approved_request(state, attempts);
-    let proposal = request.proposal.and_then(|id| state.proposals.get(&id))?;
-    let approvals = &proposal.votes()?.approvals;
+    let approvals = &state.approval_of(request)?.approvals;
     let custodian = custodians.iter().find(|custodian| approvals.contains_key(custodian))?;
     let reason = reasons::custodian_approved_transfer(*custodian);
     Some(Refusal::new(ErrorCode::CustodianApproved, reason))

@@ -63,6 +63,7 @@ struct Tally {
     highest_signed_fee: u128,
     is_cancellation_approved: bool,
     has_reorg: bool,
+    is_bumped_despite_cancellation: bool,
 }
 
 /// A state of the model. Logs that lead to the same transfer, balances and budget count as one.
@@ -227,6 +228,7 @@ impl Model for Subsidies {
                     return None;
                 }
                 tally.highest_signed_fee = tally.max_fee + tally.subsidies[0] + excess;
+                tally.is_bumped_despite_cancellation |= !cancels && tally.is_cancellation_approved;
                 books.after_replacement(number, cancels, tally.highest_signed_fee)
             }
             Step::RaiseMaxFee => {
@@ -261,6 +263,9 @@ impl Model for Subsidies {
                 let Tally { max_fee, subsidies: [subsidy, ..], highest_signed_fee, .. } =
                     books.tally;
                 highest_signed_fee <= max_fee + subsidy && books.station_paid() <= subsidy
+            }),
+            Property::always("no payment follows an approved cancellation", |_, books: &Books| {
+                !books.tally.is_bumped_despite_cancellation
             }),
             Property::always("the books balance", |_, books: &Books| books.is_balanced()),
             Property::sometimes("the gas station pays after a reorg", |_, books: &Books| {

@@ -10,7 +10,6 @@ use crate::{
     approval_message::{house_mark, is_confirmed_house},
     decision::holds,
     policy::Label,
-    proposal::Proposal,
     transfer::BatchWithdrawal,
     transfer::Command,
 };
@@ -238,9 +237,8 @@ pub(super) fn describe_transfer(
 /// Returns the quorums for a proposal about a transfer under way: normally those that approved the
 /// transfer.
 ///
-/// Falls back to `default_quorums`, from the governance configuration, in three cases: the transfer
-/// needed no approval (a sweep), its approvals were consumed by its first confirmation, or its
-/// approvers include auto-approvers, which only decide whether to pay.
+/// Falls back to `default_quorums`, from the governance configuration, if the transfer needed no
+/// approval (a sweep), or if its approvers include auto-approvers, which only decide whether to pay.
 pub(super) fn inherited_quorums(
     state: &State,
     id: TransferId,
@@ -248,9 +246,8 @@ pub(super) fn inherited_quorums(
 ) -> Result<Quorums, Refusal> {
     let unknown = || Refusal::new(ErrorCode::TransferState, reasons::transfer_not_in_flight(id));
     let request = state.transfer(id).request().ok_or_else(unknown)?;
-    let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let governance = state.governance.in_force()?;
-    if let Some(votes) = proposal.and_then(Proposal::votes)
+    if let Some(votes) = state.approval_of(request)
         && !votes.opened.quorums.users().into_iter().any(|user| governance.is_auto_approver(user))
     {
         return Ok(votes.opened.quorums.clone());

@@ -1,0 +1,51 @@
+//! Decides when a transfer must wait because a reorg has reverted it, or removed one of its inputs.
+
+use super::Transfers;
+use crate::{lookup::active_wallet, reasons, worker::Next};
+use strongroom_domain::{
+    State,
+    transfer::Attempts,
+    wallet::{OutPoint, UtxoSet},
+};
+
+fn utxo_sets(state: &State) -> impl Iterator<Item = &UtxoSet> {
+    state.wallets.values().filter_map(|wallet| wallet.active().ok()?.funds.utxos().ok())
+}
+
+/// Returns an output of a reverted transfer that another of our transfers spends.
+fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<&'a OutPoint> {
+    utxo_sets(state).flat_map(|utxos| &utxos.gone).find(|outpoint| {
+        attempts.complete.values().any(|attempt| attempt.signed.transaction == outpoint.txid)
+    })
+}
+
+impl Transfers {
+    /// Returns the wait for a reverted transfer that must not be replaced. `cancels` is whether the
+    /// replacement would be a cancellation.
+    pub(super) fn wait_after_reorg(&self, attempts: &Attempts, cancels: bool) -> Option<Next> {
+        let may_cancel =
+            attempts.is_cancellation_approved() || (cancels && attempts.can_be_canceled());
+        if attempts.undone.is_none() || may_cancel {
+            return None;
+        }
+        let reason = if cancels || attempts.is_barred_by_reorg() {
+            reasons::stuck_after_reorg()
+        } else {
+            // A fee bump would invalidate that transfer for good, because its inputs can't change.
+            self.bus.read(|state| spent_output(state, attempts).map(reasons::stuck_output_spent))?
+        };
+        Some(Next::Wait(self.wait(self.settings.look_every, reason)))
+    }
+
+    /// Returns the wait for an input that a reorg has removed. That normally confirms again, so
+    /// there is no alert until the transfer is overdue.
+    pub(super) fn wait_for_reverted_input(&self, attempts: &Attempts) -> Option<Next> {
+        let intent = &attempts.request.intent;
+        let reason = self.bus.read(|state| {
+            let utxos = active_wallet(state, intent.wallet).ok()?.funds.utxos().ok()?;
+            let mut inputs = utxos.reserved.get(&intent.transfer)?.keys();
+            inputs.find(|input| utxos.gone.contains(*input)).map(reasons::awaiting_reverted_input)
+        })?;
+        Some(Next::Wait(self.wait(self.settings.look_every, reason)))
+    }
+}

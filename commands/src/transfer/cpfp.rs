@@ -4,14 +4,35 @@
 //! so a payee that spends its output *pins* the payment, and some nodes accept no replacements at
 //! all. A child is unaffected by either.
 
-use super::{Transfers, submit::searchable, watch::Watching};
+use super::{
+    SHORT_WAIT, TransferScratch, Transfers,
+    submit::{searchable, submit},
+    watch::Watching,
+};
+use crate::reasons;
 use crate::worker::{Next, StepError};
-use strongroom_chains::TransferContext;
+use strongroom_chains::{TransferContext, planner};
 use strongroom_domain::{
     TransferId,
-    transfer::{Attempts, ReturnPurpose},
+    transfer::{Attempts, ReturnPurpose, SignedAttempt, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, RejectionReason, TransactionStatus};
+
+/// A payment that has confirmed while none of its CPFP children is in a block.
+pub(super) struct PendingChild {
+    /// The payment's attempt number.
+    pub(super) parent: u32,
+    /// Why the node rejects the newest child, if it accepts none.
+    pub(super) rejection: Option<BroadcastRejection>,
+    /// Whether the newest attempt has waited too long for inclusion.
+    pub(super) is_stuck: bool,
+}
+
+/// Returns the signed payments before the current attempt, newest first.
+fn earlier_payments(attempts: &Attempts) -> Vec<&SignedAttempt> {
+    let earlier = attempts.complete.range(..attempts.current.attempt).map(|(_, signed)| signed);
+    earlier.rev().filter(|signed| signed.returns.is_none()).collect()
+}
 
 impl Transfers {
     /// Handles the rejection of a fee bump or a child. Returns `None` if CPFP doesn't apply.
@@ -22,54 +43,155 @@ impl Transfers {
         rejection: &BroadcastRejection,
         watching: &mut Watching,
     ) -> Result<Option<Next>, StepError> {
-        if attempts.returns == Some(ReturnPurpose::Cancellation) {
+        let request = &attempts.request;
+        let network = request.intent.network();
+        if !network.funds().has_utxos() || attempts.returns == Some(ReturnPurpose::Cancellation) {
             return Ok(None);
         }
-        let child = self.next_child(id, attempts, watching).await?;
-        if attempts.returns.is_none() && child.is_none() {
-            return Ok(None);
+        if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
+            return Ok(Some(next));
         }
+        let have_fees_risen = rejection.reason == RejectionReason::FeeTooLow && {
+            self.nodes.forget_tx_params(network).await;
+            self.is_underpriced(attempts).await?
+        };
         if attempts.returns.is_some() {
-            // Another attempt helps only if fees have risen, and either the fee was the problem or
-            // the parent has left the mempool.
-            let may_help =
-                rejection.reason == RejectionReason::FeeTooLow || child != attempts.returns;
-            if !may_help || !self.is_underpriced(attempts).await? {
-                return self.rejected(id, attempts, rejection).await.map(Some);
+            if have_fees_risen {
+                return self.replace(id, attempts, attempts.returns).await.map(Some);
             }
+            return self.rejected(id, attempts, rejection).await.map(Some);
         }
-        self.replace(id, attempts, child).await.map(Some)
+        let Some((payment, status)) = self.known_payment(attempts, watching).await? else {
+            return Ok(None);
+        };
+        // The fee bump lost a race with a block.
+        if status != TransactionStatus::InMempool || rejection.reason == RejectionReason::Superseded
+        {
+            return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reasons::awaiting_inclusion()))));
+        }
+        // A fee bump that the market has overtaken is no sign of pinning.
+        let can_bump_again = have_fees_risen && attempts.current.fee < request.fee_limit();
+        let decoded = self
+            .bus
+            .read(|state| TransferContext::from_state(state, id)?.decode(&payment.authorized))?;
+        // With `subtract_fee`, the child's fee would come out of other clients' change.
+        if can_bump_again || request.intent.subtract_fee || decoded.change.is_empty() {
+            return Ok(None);
+        }
+        let child = ReturnPurpose::Cpfp { parent: payment.authorized.attempt };
+        self.replace(id, attempts, Some(child)).await.map(Some)
     }
 
-    /// Returns the purpose of a child for the payment that is in the mempool, if that has change
-    /// which a child can spend.
-    pub(super) async fn next_child(
+    /// Returns to RBF if the current attempt is a child whose parent has left the mempool. Returns
+    /// `None` for any other attempt.
+    pub(super) async fn continue_without_child(
         &self,
         id: TransferId,
         attempts: &Attempts,
         watching: &mut Watching,
-    ) -> Result<Option<ReturnPurpose>, StepError> {
-        let network = attempts.request.intent.network();
-        // With `subtract_fee`, the child's fee would come out of other clients' change.
-        if !network.funds().has_utxos() || attempts.request.intent.subtract_fee {
-            return Ok(None);
+    ) -> Result<Option<Next>, StepError> {
+        let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns else { return Ok(None) };
+        let pending = match self.known_payment(attempts, watching).await? {
+            Some((_, TransactionStatus::InBlock(_))) => None,
+            Some((payment, _)) if payment.authorized.attempt == parent => return Ok(None),
+            Some((payment, _)) => Some(payment),
+            // The next lookup rebroadcasts it.
+            None => earlier_payments(attempts).first().copied(),
+        };
+        if let Some(payment) = pending
+            && (attempts.is_bump_requested()
+                || self.is_underpriced_alone(attempts, payment).await?)
+        {
+            return self.replace(id, attempts, None).await.map(Some);
         }
+        Ok(Some(Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_inclusion()))))
+    }
+
+    /// Gets a child confirmed after its parent. The transfer can't do without it: a signed child
+    /// stays valid, so until then neither the fee nor the change is known.
+    pub(super) async fn complete_child(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        pending: PendingChild,
+        scratch: &mut TransferScratch,
+    ) -> Result<Next, StepError> {
+        let PendingChild { parent, rejection, is_stuck } = pending;
+        let returns = Some(ReturnPurpose::Cpfp { parent });
+        // Signers sign no child for a transfer that is being canceled.
+        if let Some(attempts) = transfer.attempts()
+            && !attempts.is_cancellation_decided()
+        {
+            if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
+                if let Some(wait) = self.blocked(transfer) {
+                    return Ok(Next::Wait(wait));
+                }
+                return self.sign(id, attempts, scratch).await;
+            }
+            let newest = attempts.cpfp_children(parent).last();
+            if let Some(child) = newest
+                && (is_stuck || rejection.is_some() || attempts.is_bump_requested())
+                && self.is_underpriced_alone(attempts, child).await?
+            {
+                return self.replace(id, attempts, returns).await;
+            }
+        }
+        if let Some(rejection) = rejection {
+            let reason = reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
+            return Err(StepError::Failed(reason));
+        }
+        Ok(Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_cpfp_child())))
+    }
+
+    /// Rebroadcasts the current replacement, because a reorg or a node's restart can put the
+    /// transaction that it replaced back in the mempool.
+    pub(super) async fn resubmit_replacement(
+        &self,
+        attempts: &Attempts,
+        tip: u64,
+        watching: &mut Watching,
+    ) -> Result<(), StepError> {
+        let network = attempts.request.intent.network();
+        let cancels = attempts.returns == Some(ReturnPurpose::Cancellation);
+        if let Some(signed) = &attempts.signed
+            && network.funds().has_utxos()
+            && attempts.complete.len() > 1
+            && self.wait_after_reorg(attempts, cancels).is_none()
+        {
+            // If the node rejects it, the earlier transaction can still confirm.
+            submit(self.node(network)?, &searchable(signed, tip, watching)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the earlier payment that the node has, in its mempool or in a block.
+    async fn known_payment<'a>(
+        &self,
+        attempts: &'a Attempts,
+        watching: &mut Watching,
+    ) -> Result<Option<(&'a SignedAttempt, TransactionStatus)>, StepError> {
+        let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let tip = self.tip(network)?.height;
-        let earlier = attempts.complete.range(..attempts.current.attempt).rev();
-        for (&parent, payment) in earlier {
-            if payment.returns.is_some() {
-                continue;
-            }
+        for payment in earlier_payments(attempts) {
             let transaction = searchable(&payment.signed, tip, watching);
             let status = node.status(&transaction.signed.id, transaction.search_from).await?;
-            if status == TransactionStatus::InMempool {
-                let decoded = self.bus.read(|state| {
-                    TransferContext::from_state(state, id)?.decode(&payment.authorized)
-                })?;
-                return Ok((!decoded.change.is_empty()).then_some(ReturnPurpose::Cpfp { parent }));
+            if status != TransactionStatus::Unknown {
+                return Ok(Some((payment, status)));
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether `attempt` pays less than the market rate, without a parent or a child.
+    async fn is_underpriced_alone(
+        &self,
+        attempts: &Attempts,
+        attempt: &SignedAttempt,
+    ) -> Result<bool, StepError> {
+        let network = attempts.request.intent.network();
+        let tx_params = self.replacement_params(attempts).await?;
+        let unsigned = &attempt.authorized.unsigned;
+        Ok(planner(network)?.is_underpriced(network, unsigned, &tx_params) == Some(true))
     }
 }

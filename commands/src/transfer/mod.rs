@@ -263,6 +263,9 @@ impl Transfers {
         if let OnChain::Over(next) = on_chain {
             return Ok(next);
         }
+        if let OnChain::ChildPending(pending) = on_chain {
+            return self.complete_child(id, transfer, pending, scratch).await;
+        }
         if let Some(next) = self.end_call_or_grant(transfer, &mut scratch.signing).await? {
             return Ok(next);
         }

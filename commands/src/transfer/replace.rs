@@ -67,14 +67,14 @@ impl Transfers {
                 self.rejected(id, attempts, &repeated.unwrap_or(rejection)).await
             }
             OnChain::InMempool { tip } => {
+                if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
+                    return Ok(next);
+                }
+                if self.is_stuck(tip, watching) {
+                    self.resubmit_replacement(attempts, tip, watching).await?;
+                }
                 if self.needs_bump(attempts, self.is_stuck(tip, watching)).await? {
-                    let is_cpfp = matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }));
-                    let returns = if is_cpfp {
-                        self.next_child(id, attempts, watching).await?
-                    } else {
-                        returns
-                    };
-                    return self.replace(id, attempts, returns).await;
+                    return self.replace(id, attempts, attempts.returns).await;
                 }
                 let cache = &mut watching.failure;
                 if let Some(next) = self.failed_while_pending(attempts, cache).await {
@@ -83,7 +83,9 @@ impl Transfers {
                 self.wait_in_mempool(attempts).await
             }
             OnChain::Over(next) => Ok(next),
-            OnChain::NotSubmitted => Err(StepError::Failed(reasons::signed_transaction_missing())),
+            OnChain::NotSubmitted | OnChain::ChildPending(_) => {
+                Err(StepError::Failed(reasons::signed_transaction_missing()))
+            }
         }
     }
 

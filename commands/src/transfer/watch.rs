@@ -6,6 +6,7 @@
 
 use super::{
     Transfers,
+    cpfp::PendingChild,
     failure::FailureCache,
     submit::{Transaction, searchable, submit},
 };
@@ -155,6 +156,8 @@ fn remember_rejection(
 pub(super) enum OnChain {
     /// An attempt has determined the transfer's outcome, or soon will, so the step ends.
     Over(Next),
+    /// A payment is confirmed, but its CPFP child is in no block.
+    ChildPending(PendingChild),
     /// Nothing was submitted yet.
     NotSubmitted,
     /// An attempt is waiting for inclusion.
@@ -322,6 +325,9 @@ impl ChainLook<'_> {
             let (status, transaction) = self.status(attempt, watching).await?;
             match status {
                 Finality::Confirmed(block) => {
+                    if let Some(pending) = self.pending_child(attempt, watching).await? {
+                        return Ok(OnChain::ChildPending(pending));
+                    }
                     let outcome = ConfirmedAttempt { attempt, transaction, block };
                     return self.record_outcome(&outcome, watching).await.map(OnChain::Over);
                 }
@@ -467,6 +473,29 @@ impl ChainLook<'_> {
         self.transfers.execute(command).await
     }
 
+    /// Rebroadcasts a confirmed payment's CPFP child. Returns `None` if it has no child, or if one
+    /// is in a block.
+    async fn pending_child(
+        &self,
+        payment: &SignedAttempt,
+        watching: &mut Watching,
+    ) -> Result<Option<PendingChild>, StepError> {
+        let parent = payment.authorized.attempt;
+        let children: Vec<_> = self.attempts.cpfp_children(parent).collect();
+        if children.is_empty() {
+            return Ok(None);
+        }
+        let rejection = self.submit_newest_child(&children, watching).await?;
+        for &child in children.iter().rev() {
+            let (status, _) = self.status(child, watching).await?;
+            if !matches!(status, Finality::InMempool | Finality::Missing) {
+                return Ok(None);
+            }
+        }
+        let is_stuck = self.transfers.is_stuck(self.tip.height, watching);
+        Ok(Some(PendingChild { parent, rejection, is_stuck }))
+    }
+
     /// Returns the command that records a confirmed payment, or `None` while its CPFP child isn't
     /// confirmed.
     async fn confirm_command(
@@ -487,10 +516,6 @@ impl ChainLook<'_> {
             }
         }
         if cpfp.is_none() && !children.is_empty() {
-            if let Some(rejection) = self.submit_newest_child(&children, watching).await? {
-                let reason = reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
-                return Err(StepError::Failed(reason));
-            }
             return Ok(None);
         }
         let mut fee = payment.cost();

@@ -30,6 +30,7 @@ mod reserves;
 mod rollups;
 mod signers;
 mod transfers;
+mod utxo_bumps;
 
 use faults::{FAULTS, Fault, Faults, FaultyLog};
 use std::fmt::Debug;

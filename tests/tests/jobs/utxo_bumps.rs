@@ -1,0 +1,224 @@
+//! Fee bumps on a UTXO network, with real signers and a mempool that the test controls.
+
+use super::cluster::SignerCluster;
+use super::faults::FaultyLog;
+use super::nodes::{CoreNode, LITECOIN, client, rpc_response};
+use super::transfers::Node;
+use super::{clock, simulate, until};
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use strongroom_chains::bitcoin::{Chain, SignedView, decode_signed};
+use strongroom_chains::{WalletContext, family};
+use strongroom_commands::transfer::{TransferSettings, Transfers};
+use strongroom_commands::worker::{Job as _, Worker};
+use strongroom_commands::{Bus, reasons};
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::key::Protocol;
+use strongroom_domain::transfer::{Attempts, Confirmed, Transfer};
+use strongroom_domain::{Command, TransferId, Txid};
+
+/// A mempool in front of a [`CoreNode`].
+struct Mempool {
+    chain: CoreNode,
+    /// Oldest first, each with the request that submitted it.
+    pending: Vec<(SignedView, Value)>,
+    /// Transactions that it doesn't accept again.
+    evicted: Vec<Txid>,
+    /// The fee estimate, in coins per kvB.
+    market: Value,
+    /// The error for a replacement. `None` accepts it.
+    rejection: Option<&'static str>,
+}
+
+impl Mempool {
+    fn respond(&mut self, request: &Value) -> Value {
+        let parameter = &request["params"][0];
+        let is_pending = self.pending.iter().any(|(other, _)| *parameter == other.id.as_str());
+        match request["method"].as_str().unwrap() {
+            "estimatesmartfee" => rpc_response(request, &json!({ "feerate": self.market })),
+            "getrawtransaction" | "getmempoolentry" if is_pending => {
+                rpc_response(request, &json!({}))
+            }
+            "sendrawtransaction" => self.accept(request),
+            _ => self.chain.respond(request),
+        }
+    }
+
+    fn accept(&mut self, request: &Value) -> Value {
+        let refuse = |message: &str| json!({ "id": request["id"], "error": { "code": -26, "message": message } });
+        let raw = hex::decode(request["params"][0].as_str().unwrap()).unwrap();
+        let sent = decode_signed(Chain::for_network(LITECOIN).unwrap(), &raw).unwrap();
+        if self.evicted.contains(&sent.id) {
+            return refuse("mempool min fee not met");
+        }
+        let input = json!([sent.spends[0].txid, sent.spends[0].vout]);
+        let unspent = self.chain.respond(&json!({ "method": "gettxout", "params": input }));
+        if unspent["result"].is_null() {
+            return self.chain.respond(request);
+        }
+        let response = rpc_response(request, &json!(sent.id));
+        let conflict = self.pending.iter().position(|(other, _)| other.spends == sent.spends);
+        match (conflict, self.rejection) {
+            (Some(index), _) if self.pending[index].0.id == sent.id => {}
+            (Some(_), Some(message)) => return refuse(message),
+            (Some(index), None) => self.pending[index] = (sent, request.clone()),
+            (None, _) => self.pending.push((sent, request.clone())),
+        }
+        response
+    }
+
+    fn mine_oldest(&mut self) {
+        let (_, request) = self.pending.remove(0);
+        self.chain.respond(&request);
+    }
+}
+
+/// A withdrawal, and the jobs that pay it.
+struct Withdrawal {
+    id: TransferId,
+    bus: Bus,
+    worker: Worker,
+    mempool: Arc<Mutex<Mempool>>,
+    _cluster: SignerCluster,
+}
+
+impl Withdrawal {
+    /// Returns once the first attempt is in the mempool.
+    async fn start() -> Self {
+        let log = FaultyLog::new(&Arc::default());
+        let mempool = Arc::new(Mutex::new(Mempool {
+            chain: CoreNode::for_network(LITECOIN),
+            pending: Vec::new(),
+            evicted: Vec::new(),
+            market: json!(0.0001),
+            rejection: None,
+        }));
+        let shared = Arc::clone(&mempool);
+        let node = Node::start(&log, move |request| shared.lock().unwrap().respond(request)).await;
+        let cluster = SignerCluster::new(&log).await;
+        let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
+        let wallet = cluster.funded_wallet(key).await;
+        let id = cluster.bus.withdraw(&wallet, 100_000, 200_000).await;
+        let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
+        let mut worker = Worker::new(&bus);
+        let nodes = client(LITECOIN, node.address);
+        node.watch(&nodes, &bus, &mut worker);
+        let (signers, checkpoints) = cluster.start(&bus, &mut worker);
+        let soon = Duration::from_secs(5);
+        let settings = TransferSettings { look_every: soon, stuck_after: soon };
+        worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, settings));
+        let withdrawal = Self { id, bus, worker, mempool, _cluster: cluster };
+        withdrawal.await_state("broadcast").await;
+        withdrawal
+    }
+
+    /// Returns once the node has rejected attempt 2, and attempt 3 is a child of the first.
+    async fn with_child() -> Self {
+        let withdrawal = Self::start().await;
+        withdrawal.mempool().rejection = Some("txn-mempool-conflict");
+        withdrawal.mempool().market = json!(0.0005);
+        withdrawal.await_pending(3).await;
+        withdrawal
+    }
+
+    fn mempool(&self) -> MutexGuard<'_, Mempool> {
+        self.mempool.lock().unwrap()
+    }
+
+    fn attempts(&self) -> Attempts {
+        self.bus.read(|state| state.transfers[&self.id].attempts().unwrap().clone())
+    }
+
+    async fn await_state(&self, name: &str) {
+        until(&name, &self.worker.handle(), || self.bus.state_of(self.id) == name).await;
+    }
+
+    async fn await_pending(&self, attempt: u32) {
+        let is_pending = || {
+            self.attempts().complete.get(&attempt).is_some_and(|complete| {
+                let txid = &complete.signed.transaction;
+                self.mempool().pending.iter().any(|(pending, _)| pending.id == *txid)
+            })
+        };
+        until(&attempt, &self.worker.handle(), is_pending).await;
+    }
+
+    /// Raises the market fee, and waits until the mempool has accepted `attempt`.
+    async fn bump_to(&self, attempt: u32) {
+        self.mempool().rejection = None;
+        self.mempool().market = json!(0.002);
+        self.await_pending(attempt).await;
+    }
+
+    /// Mines a transaction, and returns the numbers of the payment and the child that confirm.
+    async fn confirm(&self) -> (u32, Option<u32>) {
+        self.mempool().mine_oldest();
+        self.await_state("confirmed").await;
+        self.bus.read(|state| {
+            let Transfer::Confirmed(payment) = &state.transfers[&self.id] else { unreachable!() };
+            (payment.confirmed.attempt, payment.confirmed.cpfp)
+        })
+    }
+}
+
+#[test]
+fn a_child_is_bumped_after_its_parent_has_confirmed() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        withdrawal.mempool().mine_oldest();
+        let handle = withdrawal.worker.handle();
+        let awaits_child = || {
+            let waiting = handle.waiting(Transfers::NAME, withdrawal.id);
+            waiting.is_some_and(|wait| wait.reason == reasons::awaiting_cpfp_child())
+        };
+        until(&"the parent confirms", &handle, awaits_child).await;
+        withdrawal.bump_to(4).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(4)));
+    });
+}
+
+#[test]
+fn a_withdrawal_returns_to_rbf_once_the_parent_is_evicted() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let evicted = std::mem::take(&mut withdrawal.mempool().pending);
+        withdrawal.mempool().evicted = evicted.into_iter().map(|(evicted, _)| evicted.id).collect();
+        withdrawal.await_pending(2).await;
+        withdrawal.bump_to(4).await;
+        assert_eq!(withdrawal.confirm().await, (4, None));
+    });
+}
+
+#[test]
+fn a_reverted_withdrawal_is_bumped_even_if_its_first_attempt_returns() {
+    simulate(async {
+        let withdrawal = Withdrawal::start().await;
+        let (bus, transfer) = (&withdrawal.bus, withdrawal.id);
+        let Attempts { request, current, signed, .. } = withdrawal.attempts();
+        let signed = signed.unwrap();
+        let change = bus.read(|state| {
+            let wallet = WalletContext::from_state(state, request.intent.wallet).unwrap();
+            family(LITECOIN).unwrap().change(&wallet, &signed.raw).unwrap()
+        });
+        let confirmed = Confirmed {
+            attempt: 1,
+            cpfp: None,
+            transaction: signed.transaction,
+            vout: 0,
+            block: BlockRef { height: 2, hash: "ff".repeat(32).into() },
+            paid: request.intent.amount,
+            fee: current.fee,
+        };
+        bus.run(Command::ConfirmTransfer { transfer, confirmed, change }).await;
+        bus.run(Command::RevertTransfer { transfer }).await;
+        let first = withdrawal.mempool().pending[0].1.clone();
+        withdrawal.bump_to(2).await;
+        withdrawal.await_state("broadcast").await;
+        // The node restarts, and a peer sends it the first attempt.
+        withdrawal.mempool().accept(&first);
+        withdrawal.await_pending(2).await;
+        assert_eq!(withdrawal.confirm().await, (2, None));
+    });
+}

@@ -331,7 +331,7 @@ impl Timeline<'_> {
             "transfer.attempt_signed" => done("Signed"),
             "transfer.attempt_found" => done("Found on the blockchain"),
             "transfer.attempt_broadcast" => done("Sent"),
-            "transfer.max_fee_raised" => done("Higher fee approved"),
+            "transfer.max_fee_raised" => done("Max fee raised"),
             "transfer.fee_subsidized" => done("Fee subsidized by the gas station"),
             "transfer.signing_deferred" => done("To be signed only on request"),
             "transfer.signing_requested" => done("Signing requested"),

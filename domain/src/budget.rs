@@ -95,6 +95,13 @@ impl FeeBudget {
         self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: false });
     }
 
+    /// Raises the reservation of an unfinished internal transfer to `max_cost`.
+    pub(crate) fn raise(&mut self, id: TransferId, max_cost: Amount) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
+            planned.max_cost = max_cost;
+        }
+    }
+
     /// Reopens an internal transfer that a reorg reverted. Its earlier attempts are already
     /// counted.
     pub(crate) fn reopen(&mut self, id: TransferId, max_cost: Amount) {

@@ -267,6 +267,9 @@ pub enum Command {
     /// Lets the gas station pay up to `total` above the max fee of a transfer that blocks later
     /// nonces or is being canceled. The increase counts against the fee budget of this entry's day.
     SubsidizeFee { transfer: TransferId, total: Amount },
+    /// Raises the max fee of an automatic internal transfer, within the current limits of the gas
+    /// station or the rotation.
+    RaiseInternalMaxFee { transfer: TransferId, max_fee: Amount },
     /// Switches a transfer that has a transaction to high priority, and requests a fee bump within
     /// its max fee.
     SpeedUpTransfer { transfer: TransferId, user: UserId },

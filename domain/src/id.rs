@@ -143,7 +143,7 @@ impl DepositId {
 }
 
 impl TransferId {
-    /// Derives the ID of the gas top-up for a token deposit, so that every reader of the log can
+    /// Derives the ID of a gas top-up for a deposit's sweep, so that every reader of the log can
     /// verify which deposit it is for.
     #[must_use]
     pub fn for_gas(deposit: DepositId, requested_at: Timestamp) -> Self {

@@ -120,7 +120,7 @@ pub use decision::capacity::{MAX_DEPOSIT, check_deposit_fits};
 pub use decision::fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost};
 pub use decision::issuer_freezes::check_issuer_freeze;
 pub use decision::unsolicited::{address_owner, check_not_change};
-pub use decision::{ChainEvidence, UnattestedFact, bookable_fee, evidence_for};
+pub use decision::{ChainEvidence, MaxFeeHeadroom, UnattestedFact, bookable_fee, evidence_for};
 pub use decision::{
     InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
     check_batchable, check_builds, check_deposit_observed, check_label, check_request_frozen,

@@ -34,8 +34,8 @@ use crate::{
     signer::Signer,
     subjects::DataSubjects,
     transfer::{
-        AttemptFound, AttemptSigned, Attempts, InternalRequested, PaidDestinations, Transfer,
-        TransferEvent, TransferRequest,
+        AttemptFound, AttemptSigned, Attempts, PaidDestinations, Transfer, TransferEvent,
+        TransferRequest,
     },
     usage::{self, Usage},
     wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
@@ -700,11 +700,6 @@ impl State {
         } else if let Some(call) = allowed_call {
             self.update_allowance(call, id);
         }
-        if let TransferEvent::InternalRequested(InternalRequested { intent, .. }) = event
-            && let Some(wallet) = self.wallets.get_mut(&intent.wallet)
-        {
-            wallet.record_gas_top_up(id, &intent.destination);
-        }
         if let TransferEvent::Requested(requested) = event
             && requested.proposal.is_some()
             && let Some(request) = &requested.intent.request
@@ -819,12 +814,19 @@ impl State {
             *budget = std::mem::take(budget).on(time);
             budget
         };
+        let before = budget.authorized();
         // Refills are approved individually, so they don't count toward a budget.
         if request.is_automatic() {
             count_cost(budget, intent, event);
         }
         if self.transfers.get(&id).is_some_and(Transfer::is_over) {
             budget.end(id);
+        }
+        if request.is_gas_top_up()
+            && let Some(wallet) = self.wallets.get_mut(&intent.wallet)
+            && let Some(cost) = wallet.top_up_cost_mut(intent)
+        {
+            *cost = cost.saturating_add(budget.authorized()).saturating_sub(before);
         }
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
@@ -935,6 +937,8 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let with_gas = |fee: Amount| fee.min(intent.max_fee).saturating_add(gas);
     if let TransferEvent::InternalRequested(_) = event {
         budget.begin(intent.transfer, with_gas(intent.max_fee));
+    } else if let TransferEvent::MaxFeeRaised(raised) = event {
+        budget.raise(intent.transfer, raised.max_fee.saturating_add(gas));
     } else if let TransferEvent::Reverted(_) = event {
         budget.reopen(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::AttemptAuthorized(attempt) = event {

@@ -166,6 +166,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::AuthorizeBatch { .. }
         | C::AuthorizeReturn { .. }
         | C::SubsidizeFee { .. }
+        | C::RaiseInternalMaxFee { .. }
         | C::SpeedUpTransfer { .. }
         | C::RecordUnfunded { .. }
         | C::RecordRefusal { .. }

@@ -65,8 +65,18 @@ impl InternalTransferLimits {
                 budget: state.budgets.get(&id).cloned().unwrap_or_default(),
             });
         }
-        let GasStation { account, max_fee, per_day, .. } = *gas_station(state, wallet.network)?;
-        let budget = state.fee_budgets.get(&wallet.network).cloned().unwrap_or_default();
+        Self::from_gas_station(state, id, now)
+    }
+
+    /// Returns the gas station's limits for a wallet, even if it has been rotated.
+    pub(super) fn from_gas_station(
+        state: &State,
+        id: WalletId,
+        now: Timestamp,
+    ) -> Result<Self, Refusal> {
+        let network = state.active_wallet(id)?.network;
+        let GasStation { account, max_fee, per_day, .. } = *gas_station(state, network)?;
+        let budget = state.fee_budgets.get(&network).cloned().unwrap_or_default();
         Ok(Self {
             rotation: None,
             to: id,
@@ -231,11 +241,11 @@ fn gas_top_up_path(
     if is_allowed { Ok(gas_address) } else { refuse_destination() }
 }
 
-/// Allows a gas top-up only where a token is waiting to be swept, and only once per credited
-/// deposit.
+/// Allows a gas top-up only where a token is waiting to be swept, or where a reorg has removed the
+/// funds of a sweep, whose nonce must still be used.
 ///
-/// The gas plus its fee must fit within the max fee and the budget, so that a compromised server
-/// can't scatter significant funds.
+/// All top-ups for one credited deposit, with their fees, must fit within the max fee, and each
+/// within the budget, so that a compromised server can't scatter significant funds.
 fn check_gas(
     state: &State,
     wallet: &ActiveWallet,
@@ -244,18 +254,21 @@ fn check_gas(
     limits: &InternalTransferLimits,
 ) -> Result<(), Refusal> {
     let tokens = &state.policy()?.tokens;
-    let waits_for_gas = |(asset, balance): (&Asset, &AssetBalance)| {
-        let is_swept = tokens.get(*asset).is_some_and(|token| token.is_swept(balance.free()));
-        is_swept && balance.last.is_some_and(|deposit| intent.transfer.is_gas_for(deposit))
-    };
-    if !wallet.funds.balance()?.at(address).assets.iter().any(waits_for_gas) {
+    let account = wallet.funds.balance()?.at(address);
+    let waiting = account.assets.iter().find(|(asset, balance)| {
+        let is_swept = tokens.get(**asset).is_some_and(|token| token.is_swept(balance.amount));
+        (is_swept || balance.is_short())
+            && balance.last.is_some_and(|deposit| intent.transfer.is_gas_for(deposit))
+    });
+    let Some((_, AssetBalance { top_up_cost, .. })) = waiting else {
         return refuse(reasons::gas_top_up_not_needed());
-    }
-    let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
+    };
+    let left = limits.max_fee.saturating_sub(*top_up_cost);
+    let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= left);
     let native = wallet.network.native_asset();
     match cost.filter(|_| intent.asset.is_native() && !intent.subtract_fee) {
         Some(cost) => limits.budget.check(cost, native.amount(limits.total)),
-        None => refuse(reasons::gas_top_up_above_limit(native.amount(limits.max_fee))),
+        None => refuse(reasons::gas_top_up_above_limit(native.amount(left))),
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) mod execution;
 pub(crate) mod fan_out;
 mod freeze;
 pub(crate) mod holds;
+mod internal_max_fee;
 mod internal_transfers;
 pub(crate) mod issuer_freezes;
 mod key_backup;
@@ -60,6 +61,7 @@ pub use evidence::{ChainEvidence, UnattestedFact, bookable_fee, evidence_for};
 pub(crate) use execution::{check_attempt, check_released};
 pub(crate) use freeze::check as check_frozen;
 pub use freeze::check_request as check_request_frozen;
+pub use internal_max_fee::MaxFeeHeadroom;
 pub use internal_transfers::InternalTransferLimits;
 pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use key_change::{planned_change, restoring_change};
@@ -340,6 +342,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ExpireAttempts { transfer, expired } => stuck::expire_attempts(state, transfer, expired),
         C::RequestInternalTransfer(requested) => {
             internal_transfers::request(state, &requested, now)
+        }
+        C::RaiseInternalMaxFee { transfer, max_fee } => {
+            internal_max_fee::raise(state, transfer, max_fee, now)
         }
         C::FreezeBalance { wallet, address, asset } => {
             issuer_freezes::freeze(state, wallet, &address, asset)

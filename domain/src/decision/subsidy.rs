@@ -74,8 +74,10 @@ pub fn can_subsidize(state: &State, attempts: &Attempts) -> bool {
 }
 
 /// Returns whether a transfer must be canceled: a quorum has approved that, it is unfunded, or it
-/// is a sweep whose deposit a reorg has removed, and which now blocks a smaller balance. While the
-/// address is empty, the sweep blocks nothing, and the deposit may return.
+/// is a sweep whose deposit a reorg has removed.
+///
+/// On networks with nonces, that excludes an address that has none of the asset left. There, a token
+/// sweep reverts, which uses its nonce too, and a native sweep first needs a gas top-up.
 pub fn needs_cancellation(state: &State, attempts: &Attempts) -> bool {
     let request = &attempts.request;
     let is_short = || {
@@ -83,7 +85,8 @@ pub fn needs_cancellation(state: &State, attempts: &Attempts) -> bool {
             state.active_wallet(request.intent.wallet).and_then(|wallet| wallet.funds.balance());
         let balance =
             funds.map(|funds| funds.at(request.sender()).balance_in(request.intent.asset));
-        balance.is_ok_and(|balance| !balance.amount.is_zero() && balance.amount < balance.held())
+        let has_nonces = request.intent.network().funds().has_nonces();
+        balance.is_ok_and(|balance| balance.is_short() && !(has_nonces && balance.amount.is_zero()))
     };
     attempts.is_cancellation_decided() || (request.is_sweep() && is_short())
 }

@@ -19,6 +19,8 @@ crate::define_reasons! {
         "the internal transfer's fee must be paid from account {account}";
     internal_transfer_max_fee_out_of_range(max_fee: AssetAmount, limit: AssetAmount) =
         "the internal transfer's max fee is {max_fee}, but must be above zero and at most {limit}";
+    max_fee_requires_quorum() =
+        "the server can raise only the max fee of an automatic internal transfer on a blockchain";
     internal_transfer_calls_contract() =
         "an internal transfer can call a contract only to grant or revoke an allowance";
     receiving_wallet_unusable(cause: Reason) =
@@ -29,7 +31,7 @@ crate::define_reasons! {
         "a fan-out must split a UTXO that holds most of the value of a hot wallet with fewer than \
          {outputs} sizable UTXOs";
     gas_top_up_not_needed() =
-        "no token deposit at this address needs a gas top-up";
+        "no deposit at this address needs a gas top-up";
     gas_top_up_above_limit(limit: AssetAmount) =
         "a gas top-up must send the native asset, and cost at most {limit} with its fee added";
     internal_transfer_uneconomical(amount: AssetAmount, max_fee: AssetAmount) =

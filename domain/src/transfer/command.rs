@@ -55,7 +55,7 @@ pub enum Command {
     SpeedUp(SpedUp),
     /// Marks the transfer for cancellation. The caller has checked that an overdraft blocks it.
     RecordUnfunded,
-    /// Applies a higher max fee that the quorum approved.
+    /// Applies a higher max fee that the quorum approved, or that the fee budget allows.
     RaiseMaxFee(MaxFeeRaised),
     /// Records that the quorum approved an on-chain cancellation.
     ApproveCancellation(CancellationApproved),

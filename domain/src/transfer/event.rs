@@ -184,10 +184,10 @@ events! {
         pub attempt: AttemptAuthorized,
     }
 
-    /// A quorum approved a higher max fee.
+    /// The max fee was raised: by a quorum, or by the server for an automatic internal transfer.
     pub struct MaxFeeRaised = "transfer.max_fee_raised" {
-        /// The proposal that approved the increase.
-        pub proposal: ProposalId,
+        /// The proposal that approved the increase. `None` for an automatic internal transfer.
+        pub proposal: Option<ProposalId>,
         /// The new max fee, in base units of the native asset.
         pub max_fee: Amount,
     }

@@ -75,6 +75,15 @@ impl TransferRequest {
         self.is_automatic() && self.sender() != AddressPath::OMNIBUS
     }
 
+    /// Returns whether this sends a deposit address the native asset for its sweep's fee.
+    pub fn is_gas_top_up(&self) -> bool {
+        self.is_automatic()
+            && self.intent.asset.is_native()
+            && !self.intent.subtract_fee
+            && self.allows().is_none()
+            && !self.intent.network().has_own_node()
+    }
+
     /// Returns whether the omnibus address pays the network fee in place of [`Self::sender`].
     pub fn omnibus_pays_fee(&self) -> bool {
         self.intent.network().omnibus_pays_for_tokens()

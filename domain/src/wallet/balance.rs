@@ -69,9 +69,11 @@ pub struct AssetBalance {
     /// The deficit left when a reorg reversed funds that were already spent. Later receipts cover
     /// it first.
     pub missing: Amount,
-    /// The latest deposit of this asset. Reset to `None` by the gas top-up for sweeping that
-    /// deposit.
+    /// The latest deposit of this asset, from which gas top-ups derive their IDs.
     pub last: Option<DepositId>,
+    /// What the gas top-ups for `last` count toward the fee budget, in base units of the native
+    /// asset: their amounts and their fees.
+    pub top_up_cost: Amount,
     /// The total reserved by all transfers.
     held: Amount,
 }
@@ -116,6 +118,11 @@ impl AssetBalance {
         self.amount.saturating_sub(self.held)
     }
 
+    /// Returns whether a reorg has removed funds that a transfer has reserved.
+    pub fn is_short(self) -> bool {
+        self.amount < self.held
+    }
+
     /// Credits `amount`, covering any deficit in `missing` first.
     fn grow(&mut self, amount: Amount) -> Result<(), EventMismatch> {
         let covered = amount.min(self.missing);
@@ -149,6 +156,18 @@ impl ChainAccount {
     /// Returns the balance of `asset`, which is zero if the address never held it.
     pub fn balance_in(&self, asset: Asset) -> AssetBalance {
         self.assets.get(&asset).copied().unwrap_or_default()
+    }
+
+    /// Returns the asset whose [`AssetBalance::top_up_cost`] includes a gas top-up. If a later
+    /// deposit has superseded the top-up's own, that is the first token at the address.
+    pub(crate) fn topped_up_asset(&self, top_up: TransferId) -> Option<Asset> {
+        let own = self
+            .assets
+            .iter()
+            .find(|(_, balance)| balance.last.is_some_and(|deposit| top_up.is_gas_for(deposit)));
+        let mut assets = self.assets.iter();
+        let token = assets.find(|(asset, balance)| !asset.is_native() && !balance.amount.is_zero());
+        own.or(token).map(|(asset, _)| *asset)
     }
 
     /// Returns the nonce for the next transfer: the lowest released one, or else the next unused
@@ -258,13 +277,15 @@ impl Balance {
         })
     }
 
-    /// If `transfer` is the gas top-up for a latest deposit at `address`, clears that deposit from
-    /// [`AssetBalance::last`].
-    pub(super) fn record_gas_top_up(&mut self, transfer: TransferId, address: AddressPath) {
-        let account = self.addresses.get_mut(&address.index);
-        for balance in account.into_iter().flat_map(|account| account.assets.values_mut()) {
-            balance.last = balance.last.filter(|deposit| !transfer.is_gas_for(*deposit));
-        }
+    /// Returns the [`AssetBalance::top_up_cost`] that includes a gas top-up of `address`.
+    pub(super) fn top_up_cost_mut(
+        &mut self,
+        top_up: TransferId,
+        address: AddressPath,
+    ) -> Option<&mut Amount> {
+        let account = self.addresses.get_mut(&address.index)?;
+        let asset = account.topped_up_asset(top_up)?;
+        Some(&mut account.assets.get_mut(&asset)?.top_up_cost)
     }
 
     fn account(&mut self, address: AddressPath) -> &mut ChainAccount {
@@ -423,7 +444,11 @@ impl Balance {
         match event {
             E::FundsReceived(FundsReceived { deposit, path, asset, amount }) => {
                 self.change(*path, *asset, |balance| {
-                    balance.last = Some(*deposit);
+                    // The gas for canceling a sweep arrives as a receipt too, and must not renew
+                    // its own limit.
+                    if !(asset.is_native() && balance.is_short()) {
+                        (balance.last, balance.top_up_cost) = (Some(*deposit), Amount::ZERO);
+                    }
                     balance.grow(*amount)
                 })
             }

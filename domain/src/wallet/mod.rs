@@ -155,16 +155,13 @@ impl Wallet {
             .ok_or_else(|| Refusal::new(ErrorCode::WalletState, reasons::wallet_not_found()))
     }
 
-    /// If `transfer` is a gas top-up of the address `to`, records that, so that the same deposit
-    /// doesn't trigger a second one.
-    pub(crate) fn record_gas_top_up(&mut self, transfer: TransferId, to: &Address) {
+    /// Returns the [`AssetBalance::top_up_cost`] that includes a gas top-up.
+    pub(crate) fn top_up_cost_mut(&mut self, top_up: &Intent) -> Option<&mut Amount> {
         let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0
         else {
-            return;
+            return None;
         };
-        if let Some(derived) = addresses.get(to) {
-            balance.record_gas_top_up(transfer, derived.path);
-        }
+        balance.top_up_cost_mut(top_up.transfer, addresses.get(&top_up.destination)?.path)
     }
 }
 

@@ -196,10 +196,9 @@ fn a_deposit_is_credited_immediately_but_spendable_only_after_its_sweep() {
     assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
 
-/// The top-up's ID is derived from the deposit's, so it can't be repeated. The sweep then spends
-/// the gas.
+/// A top-up's ID is derived from its deposit's. The sweep then spends the gas.
 #[test]
-fn each_token_deposit_gets_one_gas_top_up() {
+fn each_token_deposit_has_its_own_limit_for_gas_top_ups() {
     let mut ledger = ledger_with_gas_station();
     let deposit = usdc(&mut ledger, 2, 1_000);
     let first = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);

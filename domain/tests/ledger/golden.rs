@@ -171,6 +171,7 @@ fn build_histories() -> Vec<Vec<RecordedEntry>> {
         crate::client_creation::created(),
         crate::planned_wallets::abandoned(),
         crate::subsidies::subsidized(false),
+        crate::internal_fees::raised(),
         crate::orders::signed_on_request(),
         crate::stuck::sped_up(),
         crate::overdrafts::unfunded(ETH_WALLET),

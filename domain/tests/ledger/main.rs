@@ -47,6 +47,7 @@ mod growth;
 mod halts;
 mod house_accounts;
 mod initialization;
+mod internal_fees;
 mod issuer_freezes;
 mod key_changes;
 mod labels;

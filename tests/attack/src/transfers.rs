@@ -580,6 +580,12 @@ impl Heist {
             4 => {
                 let max_fee = Amount::new(self.pick([MAX_FEE, MAX_FEE, 2 * MAX_FEE])?);
                 self.propose(RaiseMaxFee { transfer, max_fee }.into());
+                if request.is_automatic() {
+                    for max_fee in [COIN, INTERNAL_MAX_FEE].map(Amount::new) {
+                        let raise = Command::RaiseInternalMaxFee { transfer, max_fee };
+                        self.lie("needless subsidy", raise);
+                    }
+                }
                 Some(())
             }
             5 | 6 if !attempts.complete.is_empty() => self.conclude(attempts, false),

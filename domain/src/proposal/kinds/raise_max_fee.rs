@@ -6,7 +6,7 @@ use super::{
     transfer::{describe_transfer, inherited_quorums, min_arrival},
 };
 use crate::{
-    Amount, Intent, TransferId,
+    Amount, Intent, ProposalId, TransferId,
     decision::{holds, reevaluate},
     transfer::{self, MaxFeeRaised},
     wallet::{self, ReservationRaised},
@@ -23,28 +23,14 @@ pub struct RaiseMaxFee {
 }
 
 impl RaiseMaxFee {
-    fn command(&self, approved: &ApprovedProposal) -> transfer::Command {
-        let raised = MaxFeeRaised { proposal: approved.id, max_fee: self.max_fee };
+    fn command(&self, proposal: Option<ProposalId>) -> transfer::Command {
+        let raised = MaxFeeRaised { proposal, max_fee: self.max_fee };
         transfer::Command::RaiseMaxFee(raised)
-    }
-}
-
-impl ProposalAction for RaiseMaxFee {
-    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        inherited_quorums(state, self.transfer, default_quorums)
-    }
-
-    /// Requires a higher max fee than before, and one that the policy allows.
-    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
-        let request = state.request(self.transfer)?;
-        state.decide_transfer(self.transfer, self.command(if_approved))?;
-        let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
-        reevaluate(state, &raised_intent, request)?.allowed().map(drop)
     }
 
     /// Increases the account's hold and the wallet's reservation, unless the fee is subtracted from
     /// the amount.
-    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
+    pub(crate) fn apply(&self, state: &State, proposal: Option<ProposalId>) -> DecisionResult {
         let id = self.transfer;
         let request = state.request(id)?;
         let mut raised = request.clone();
@@ -52,7 +38,7 @@ impl ProposalAction for RaiseMaxFee {
         let intent = &raised.intent;
         // These differ for a refill, whose hold covers only the fee.
         let (held, sums) = (raised.held()?, raised.to_reserve()?);
-        let mut events = state.decide_transfer(id, self.command(approved))?;
+        let mut events = state.decide_transfer(id, self.command(proposal))?;
         if held != request.held()? {
             events = events.and(holds::raise(state, intent, &held)?);
         }
@@ -65,6 +51,24 @@ impl ProposalAction for RaiseMaxFee {
         }
         let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer: id, sums });
         Ok(events.and(state.decide_wallet(intent.wallet, raise)?))
+    }
+}
+
+impl ProposalAction for RaiseMaxFee {
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        inherited_quorums(state, self.transfer, default_quorums)
+    }
+
+    /// Requires a higher max fee than before, and one that the policy allows.
+    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
+        let request = state.request(self.transfer)?;
+        state.decide_transfer(self.transfer, self.command(Some(if_approved.id)))?;
+        let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
+        reevaluate(state, &raised_intent, request)?.allowed().map(drop)
+    }
+
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
+        self.apply(state, Some(approved.id))
     }
 
     fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {

@@ -232,7 +232,7 @@ fn a_payment_is_confirmed_together_with_its_child() {
 /// The originally approved max fee stays available through `approved()`.
 #[test]
 fn a_raised_max_fee_applies_at_once() {
-    let raise = |max_fee| MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(max_fee) };
+    let raise = |max_fee| MaxFeeRaised { proposal: Some(PROPOSAL), max_fee: Amount::new(max_fee) };
     let command = |max_fee| Command::RaiseMaxFee(raise(max_fee));
     assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(command(20), vec![]), Ok(vec![raise(20).into()]));

@@ -84,10 +84,10 @@ impl TransferNarrator<'_> {
             }
             TransferEvent::MaxFeeRaised(raised) => {
                 let max_fee = self.fee(raised.max_fee);
-                format!(
-                    "Its quorum raised the highest fee to {max_fee}: proposal {}.",
-                    raised.proposal
-                )
+                match raised.proposal {
+                    Some(id) => format!("Proposal {id} raised the max fee to {max_fee}."),
+                    None => format!("The server raised the max fee to {max_fee}."),
+                }
             }
             TransferEvent::FeeSubsidized(subsidized) => format!(
                 "The gas station (account {}) pays up to {} above the max fee.",

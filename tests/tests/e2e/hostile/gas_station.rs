@@ -102,8 +102,8 @@ fn sweep(wallet: &TestWallet) -> InternalRequested {
     requested(wallet, CLIENT, wallet.address(DEPOSIT))
 }
 
-/// Returns a gas top-up for the sweep of a token from a client's address. One top-up is allowed per
-/// token deposit, and its ID is derived from the deposit ([`TransferId::for_gas`]).
+/// Returns a gas top-up for the sweep of a token from a client's address. Its ID must be derived
+/// from the deposit ([`TransferId::for_gas`]).
 fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalRequested {
     let mut gas = requested(wallet, DEPOSIT, to);
     (gas.intent.transfer, gas.intent.subtract_fee) = (transfer, false);

@@ -5,7 +5,8 @@
 //! Because they aren't approved individually, a compromised server could drain a wallet through
 //! fees. Signers therefore accept an internal transfer only if it is worth its fee: for the native
 //! asset, at least 20 times the fee must arrive, and for each token the policy sets a minimum
-//! amount. Gas is sent once per deposit. A quorum limits the total fees of a day or a rotation.
+//! amount. A quorum limits what one deposit's gas top-ups cost, and the total fees of a day or a
+//! rotation.
 
 use crate::{
     Bus, ChainNodes, CommandError,
@@ -29,6 +30,7 @@ use strongroom_domain::{
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
     wallet::{ActiveWallet, AddressDerived, Funds, OutPoint, Wallet},
 };
+use top_up::UnfundedSweep;
 
 mod choice;
 mod fan_out;
@@ -37,6 +39,7 @@ mod simulations;
 #[cfg(test)]
 mod tests;
 mod tiers;
+mod top_up;
 
 pub(crate) use fan_out::is_fan_out_imminent;
 
@@ -47,8 +50,8 @@ pub(crate) use fan_out::is_fan_out_imminent;
 /// |---|---|
 /// | 16 pending internal transfers | wait for one to finish |
 /// | funds that are worth moving at current fees | `RequestInternalTransfer`, which the `transfers` job executes |
-/// | a token at a deposit address that lacks gas | `RequestInternalTransfer`: a gas top-up, once per deposit |
-/// | a token whose contract would reject the transfer | move on to other funds, and simulate again after an hour |
+/// | a token at a deposit address that lacks gas | `RequestInternalTransfer`: a gas top-up |
+/// | a token whose contract would reject the transfer | move on to other funds, and simulate again with a backoff |
 /// | a hot wallet with most of its value in one UTXO | `RequestInternalTransfer` of that UTXO: a fan-out |
 /// | a wallet above its max balance | `RequestInternalTransfer` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
@@ -111,32 +114,34 @@ impl Job for InternalTransfers {
         scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
         scratch.rejected.prune(self.bus.now());
-        let next = self.advance(*wallet, scratch).await?;
+        let next = self.advance(*wallet, None, scratch).await?;
         Ok(scratch.rejected.explain(next, self.bus.now()))
     }
 }
 
 impl InternalTransfers {
     /// Runs a wallet's next step, fetching the network's fees first if the step depends on them.
+    /// If a pending `sweep` is given, the step is toward its gas top-up.
     async fn advance(
         &self,
         wallet: WalletId,
+        sweep: Option<UnfundedSweep>,
         scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
         let mut tx_params = None;
         let mut simulations = Simulations::default();
         let (command, failure) = loop {
-            let command =
-                match self.next(wallet, transfer, scratch, tx_params.as_ref(), &simulations)? {
-                    Step::AskPrice(network) => {
-                        tx_params = Some(self.nodes.tx_params(network).await?);
-                        continue;
-                    }
-                    Step::Done => return Ok(Next::Done),
-                    Step::Wait(wait) => return Ok(Next::Wait(wait)),
-                    Step::Execute(command) => *command,
-                };
+            let params = tx_params.as_ref();
+            let command = match self.next(wallet, sweep, transfer, scratch, params, &simulations)? {
+                Step::AskPrice(network) => {
+                    tx_params = Some(self.nodes.tx_params(network).await?);
+                    continue;
+                }
+                Step::Done => return Ok(Next::Done),
+                Step::Wait(wait) => return Ok(Next::Wait(wait)),
+                Step::Execute(command) => *command,
+            };
             if let Command::RequestInternalTransfer(requested) = &command
                 && simulations.begin(requested)
             {
@@ -175,6 +180,7 @@ impl InternalTransfers {
                 scratch.rejected.add(intent.asset, internal.from, reason, self.bus.now());
                 return Ok(Next::Continue);
             }
+            scratch.rejected.clear(intent.asset, internal.from);
             let is_fan_out = TransferRequest::from(requested).is_fan_out();
             fan_out = internal.utxos.first().filter(|_| is_fan_out).cloned();
         }
@@ -197,6 +203,7 @@ impl InternalTransfers {
     fn next(
         &self,
         wallet: WalletId,
+        sweep: Option<UnfundedSweep>,
         transfer: TransferId,
         scratch: &InternalTransferScratch,
         tx_params: Option<&TxParams>,
@@ -210,16 +217,9 @@ impl InternalTransfers {
             let active_wallet = active_wallet(state, wallet)?;
             let top_up_fee =
                 tx_params.and_then(|params| simulations.top_up_fee(active_wallet.network, params));
-            step(&StepInput {
-                state,
-                wallet,
-                active_wallet,
-                fee,
-                top_up_fee,
-                transfer,
-                now,
-                scratch,
-            })
+            let input =
+                StepInput { state, wallet, active_wallet, fee, top_up_fee, transfer, now, scratch };
+            sweep.map_or_else(|| step(&input), |sweep| sweep.step(&input))
         })
     }
 }
@@ -334,6 +334,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
     let tokens = state.tokens();
+    let native = from.network.native_asset();
     let choice = if is_empty(from) {
         Choice::TooLittle
     } else {
@@ -360,7 +361,16 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
         Choice::Move(load) => request_internal_transfer(input, &limits, load),
-        Choice::Needs(fee, at) => Ok(needs_native_asset(from, fee, at)),
+        // The top-up's simulation has failed, which raises its own alert if it lasts.
+        Choice::Needs(_) if rejected.contains(native, AddressPath::OMNIBUS) => {
+            Ok(wait(reasons::awaiting_gas_top_up()))
+        }
+        Choice::Needs(amount) => Ok(Step::Wait(needs_native_asset(from, amount))),
+        // Pending transfers release most of their share of the budget when they confirm.
+        Choice::TooExpensive(cost) if !pending.moving.is_empty() && cost <= limits.max_fee => {
+            Ok(wait_with_gas_alert(state, from, &limits, under_way()))
+        }
+        Choice::TooExpensive(cost) => Ok(Step::Wait(too_expensive(from.network, &limits, cost))),
         Choice::TooLittle if !pending.moving.is_empty() => {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
@@ -370,7 +380,16 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         }
         Choice::TooLittle if is_left_behind(from, &tokens) => Ok(retire_key(input, &pending)),
         Choice::TooLittle if !rejected.is_empty() => Ok(wait(reasons::awaiting_blocked_tokens())),
-        Choice::TooLittle | Choice::TooExpensive => Ok(too_expensive(from.network, &limits)),
+        // The remainder would be worth the rotation's max fee, but isn't worth the current fee.
+        Choice::TooLittle => {
+            let key = key_of(state, from)?;
+            let cost = input.fee.and_then(|fee| fee(native, key, 1));
+            Ok(Step::Wait(too_expensive(
+                from.network,
+                &limits,
+                cost.unwrap_or(Amount::new(u128::MAX)),
+            )))
+        }
     }
 }
 
@@ -402,32 +421,35 @@ fn not_allowed(refusal: &Refusal) -> Step {
     Step::Wait(StateReason::new(reason).alert(Role::Compliance))
 }
 
-/// Waits with an alert, because an internal transfer costs more than is approved. Only a quorum,
-/// lower fees, or the next day's budget can resolve this.
-fn too_expensive(network: Network, limits: &InternalTransferLimits) -> Step {
-    let InternalTransferLimits { max_fee, total, budget, rotation, .. } = limits;
-    let left = budget.left(*total);
-    let native = |amount| network.native_asset().amount(amount);
-    let reason = match (rotation, left < *max_fee) {
-        (Some(_), true) => reasons::rotation_budget_low(native(left), native(*total)),
-        (Some(_), false) => reasons::rotation_max_fee_too_low(native(*max_fee)),
-        (None, true) => reasons::daily_fee_budget_low(native(left), native(*total)),
-        (None, false) => reasons::gas_station_max_fee_too_low(native(*max_fee)),
+/// Returns the alert for an internal transfer whose `cost` exceeds the max fee or the budget. The
+/// limits that it suggests still suffice if fees double while the quorum votes.
+pub(crate) fn too_expensive(
+    network: Network,
+    limits: &InternalTransferLimits,
+    cost: Amount,
+) -> StateReason {
+    let is_above_max_fee = cost > limits.max_fee;
+    let new_max_fee = if is_above_max_fee { cost.saturating_add(cost) } else { limits.max_fee };
+    // A token's top-ups and its sweep can each take the whole max fee.
+    let both = new_max_fee.saturating_add(new_max_fee);
+    let new_total = limits.budget.authorized().saturating_add(both).max(limits.total);
+    let [max_fee, total, left, new_max_fee, new_total] =
+        [limits.max_fee, limits.total, limits.budget.left(limits.total), new_max_fee, new_total]
+            .map(|amount| network.native_asset().amount(amount));
+    let reason = match (limits.rotation, is_above_max_fee) {
+        (Some(_), true) => reasons::rotation_max_fee_too_low(max_fee, new_max_fee, new_total),
+        (Some(_), false) => reasons::rotation_budget_low(left, total, new_total),
+        (None, true) => reasons::gas_station_max_fee_too_low(max_fee, new_max_fee, new_total),
+        (None, false) => reasons::daily_fee_budget_low(left, total, new_total),
     };
-    Step::Wait(StateReason::new(reason).alert(Role::Initiator))
+    StateReason::new(reason).alert(Role::Initiator)
 }
 
-/// Waits with an alert, because the address `at` lacks the native asset to pay a token transfer's
-/// fee.
-fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
-    let fee = from.network.native_asset().amount(fee);
-    let address = address_text(from, at);
-    let reason = if at == AddressPath::OMNIBUS {
-        reasons::omnibus_address_lacks_gas(&address, fee)
-    } else {
-        reasons::deposit_address_lacks_gas(&address, fee)
-    };
-    Step::Wait(StateReason::new(reason).alert(Role::Initiator))
+/// Returns the alert for an omnibus address that lacks `amount` of the native asset for fees.
+pub(crate) fn needs_native_asset(from: &ActiveWallet, amount: Amount) -> StateReason {
+    let amount = from.network.native_asset().amount(amount);
+    let address = address_text(from, AddressPath::OMNIBUS);
+    StateReason::new(reasons::omnibus_address_lacks_gas(&address, amount)).alert(Role::Initiator)
 }
 
 /// Returns the address, or its derivation path if the log lacks it.
@@ -573,7 +595,7 @@ fn request_internal_transfer(
     let Load { asset, utxos, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
-            (TransferId::for_gas(deposit, state.time), wallet, address)
+            (TransferId::for_gas(deposit, input.now), wallet, address)
         }
         None => (input.transfer, limits.to, own_path(from.network)),
     };

@@ -2,16 +2,16 @@
 //!
 //! On some networks an address needs *gas*, some of the native asset, to pay the fee of a token
 //! transfer. If a deposit address lacks it, the wallet's omnibus address first sends it a gas
-//! top-up, once per deposit.
+//! top-up.
 
-use super::rejected::Rejected;
+use super::{rejected::Rejected, top_up::UnfundedSweep};
 use std::collections::BTreeSet;
 use strongroom_chains::{Planner, planner};
 use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, FAN_OUT_OUTPUTS, InternalTransferLimits, Tokens,
     key::{ActiveKey, KeyScheme},
     max_internal_transfer_cost,
-    wallet::{ActiveWallet, Balance, ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
+    wallet::{ActiveWallet, Balance, Funds, OutPoint, Utxo, UtxoSet},
 };
 
 /// Returns the current fee for an internal transfer of an asset with this many inputs, or `None` on
@@ -22,11 +22,11 @@ pub(super) type Fee<'a> = &'a dyn Fn(Asset, &ActiveKey, usize) -> Option<Amount>
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Choice {
     Move(Load),
-    /// Some funds are worth moving, but the fee exceeds the approved limits.
-    TooExpensive,
-    /// A token is worth moving, but this address can't pay this fee, and the server won't send it
-    /// gas.
-    Needs(Amount, AddressPath),
+    /// Some funds are worth moving, but the approved limits don't allow this cost. For a token, it
+    /// includes earlier gas top-ups.
+    TooExpensive(Amount),
+    /// A token is worth moving, but the omnibus address lacks this much of the native asset.
+    Needs(Amount),
     /// An internal transfer would not deliver 20 times its fee.
     TooLittle,
 }
@@ -144,38 +144,38 @@ impl Choosing<'_> {
     /// Chooses the next address to sweep. The omnibus address pays for gas, so a rotation empties
     /// it last.
     fn choose_address(&self, balance: &Balance) -> Choice {
-        let own = balance.at(AddressPath::OMNIBUS);
         let mut choice = Choice::TooLittle;
+        let mut highest_cost = Amount::ZERO;
         let is_idle = |at: &AddressPath| *at != AddressPath::OMNIBUS && !self.busy.contains(at);
         for asset in balance.assets().filter(|asset| !self.rejected.is_everywhere(*asset)) {
             let idle = balance.free_at(asset).map(|(address, _)| address).filter(is_idle);
             let movable = idle.filter(|address| !self.rejected.contains(asset, *address));
             for address in movable.take(MAX_CANDIDATES) {
-                match self.choose_asset(address, balance.at(address), own) {
+                match self.choose_asset(balance, address) {
                     Choice::Move(load) => return Choice::Move(load),
                     // The next addresses have even less of this asset.
                     Choice::TooLittle => break,
-                    other @ (Choice::TooExpensive | Choice::Needs(..)) => choice = other,
+                    // The alert must name limits that suffice for every address.
+                    Choice::TooExpensive(cost) => {
+                        highest_cost = highest_cost.max(cost);
+                        choice = Choice::TooExpensive(highest_cost);
+                    }
+                    needs @ Choice::Needs(_) => choice = needs,
                 }
             }
         }
         if self.is_rotated() && self.busy.is_empty() && choice == Choice::TooLittle {
-            self.choose_asset(AddressPath::OMNIBUS, own, own)
+            self.choose_asset(balance, AddressPath::OMNIBUS)
         } else {
             choice
         }
     }
 
-    /// Chooses what to move from one address. `own` is the omnibus address's account. Tokens go
-    /// before the native asset, which pays their fees.
-    fn choose_asset(
-        &self,
-        address: AddressPath,
-        account: &ChainAccount,
-        own: &ChainAccount,
-    ) -> Choice {
+    /// Chooses what to move from one address. Tokens go before the native asset, which pays their
+    /// fees.
+    fn choose_asset(&self, funds: &Balance, address: AddressPath) -> Choice {
         let native = self.active_wallet.network.native_asset();
-        let own_free = own.balance_in(native).free();
+        let account = funds.at(address);
         let mut assets = account.assets.iter().map(|(asset, balance)| (*asset, *balance));
         let token = assets.find(|(asset, balance)| {
             self.tokens.get(*asset).is_some_and(|token| token.is_swept(balance.free()))
@@ -188,62 +188,31 @@ impl Choosing<'_> {
             return self.choose_native(address, &[(None, address_free.saturating_sub(remainder))]);
         };
         let max_cost = self.max_cost();
-        let own_pays = self.active_wallet.network.omnibus_pays_for_tokens();
-        let gas = if own_pays { own_free } else { address_free };
-        match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
-            None => Choice::TooExpensive,
-            Some(fee) if fee > gas && own_pays => Choice::Needs(fee, AddressPath::OMNIBUS),
-            Some(fee) if fee > gas => {
-                match balance.last.filter(|_| address != AddressPath::OMNIBUS) {
-                    Some(deposit) => {
-                        self.send_gas(GasReceiver { address, deposit }, fee, gas, own_free)
-                    }
-                    None => Choice::Needs(fee, address),
-                }
+        let omnibus_pays =
+            self.active_wallet.network.omnibus_pays_for_tokens() || address == AddressPath::OMNIBUS;
+        let gas = if omnibus_pays { funds.balance_in(native).free() } else { address_free };
+        let fee = (self.fee)(asset, self.key, 0).unwrap_or(Amount::new(u128::MAX));
+        if fee > gas && !omnibus_pays {
+            if self.rejected.contains(native, AddressPath::OMNIBUS) {
+                return Choice::Needs(max_cost);
             }
-            Some(_) => Choice::Move(Load {
-                from: address,
-                asset,
-                utxos: Vec::new(),
-                amount: balance.free(),
-                max_fee: max_cost.min(gas),
-                gas_for: None,
-            }),
+            let top_up_fee = self.top_up_fee.or_else(|| (self.fee)(native, self.key, 1));
+            return UnfundedSweep { address, asset, fee }.top_up(funds, self.limits, top_up_fee);
         }
-    }
-
-    /// Chooses a gas top-up of twice the current fee, as far as the max fee allows. `receiver_free`
-    /// and `own_free` are the free native balances of the receiver and the omnibus address.
-    fn send_gas(
-        &self,
-        receiver: GasReceiver,
-        fee: Amount,
-        receiver_free: Amount,
-        own_free: Amount,
-    ) -> Choice {
-        let native = self.active_wallet.network.native_asset();
-        let Some(top_up_fee) = self.top_up_fee.or_else(|| (self.fee)(native, self.key, 1)) else {
-            return Choice::TooExpensive;
-        };
-        let max_cost = self.max_cost();
-        let room = max_cost.checked_sub(top_up_fee).filter(|room| *room >= fee);
-        let Some(room) = room else { return Choice::TooExpensive };
-        let twice = fee.checked_add(fee).unwrap_or(fee).min(room);
-        let amount = twice.checked_sub(receiver_free).unwrap_or_default();
-        let max_fee = max_cost.checked_sub(amount).unwrap_or_default();
-        if max_fee < top_up_fee {
-            return Choice::TooExpensive;
+        if fee > max_cost {
+            return Choice::TooExpensive(fee);
         }
-        if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free)
-            || self.rejected.contains(native, AddressPath::OMNIBUS)
-        {
-            // The top-up reserves its whole limit, so sending only `fee` wouldn't end the wait.
-            return Choice::Needs(max_cost, AddressPath::OMNIBUS);
+        if fee > gas {
+            return Choice::Needs(fee);
         }
-        let from = AddressPath::OMNIBUS;
-        let utxos = Vec::new();
-        let gas_for = Some(receiver);
-        Choice::Move(Load { from, asset: native, utxos, amount, max_fee, gas_for })
+        Choice::Move(Load {
+            from: address,
+            asset,
+            utxos: Vec::new(),
+            amount: balance.free(),
+            max_fee: max_cost.min(gas),
+            gas_for: None,
+        })
     }
 
     fn choose_native(&self, from: AddressPath, parts: &[(Option<&OutPoint>, Amount)]) -> Choice {
@@ -267,7 +236,7 @@ pub(super) fn choose(
 ) -> Choice {
     let mut amount = Amount::ZERO;
     let mut cost = fee(0).unwrap_or_default();
-    let mut is_worth_it = false;
+    let mut lowest_cost = None;
     let mut chosen = None;
     for (count, (_, part)) in (1..).zip(parts) {
         let (Some(sum), Some(next)) = (amount.checked_add(*part), fee(count)) else { break };
@@ -278,7 +247,7 @@ pub(super) fn choose(
         }
         (amount, cost) = (sum, next);
         if cost <= max_internal_transfer_cost(amount) {
-            is_worth_it = true;
+            lowest_cost = lowest_cost.or(Some(cost));
             if cost <= max_cost {
                 chosen = Some((count, amount));
             }
@@ -291,7 +260,6 @@ pub(super) fn choose(
             let max_fee = max_cost.min(max_internal_transfer_cost(amount));
             Choice::Move(Load { from, asset, utxos, amount, max_fee, gas_for: None })
         }
-        None if is_worth_it => Choice::TooExpensive,
-        None => Choice::TooLittle,
+        None => lowest_cost.map_or(Choice::TooLittle, Choice::TooExpensive),
     }
 }

@@ -1,6 +1,9 @@
 //! Tracks tokens that currently can't leave an address, because their contract rejects the
 //! transfer: the issuer has paused the token or frozen the address. The job skips them, so that
 //! other deposits are still swept.
+//!
+//! A node that lags behind a deposit rejects its sweep in the same way. So a rejection is retried
+//! with an exponential backoff, and raises an alert only if it lasts.
 
 use super::{RETRY_INTERVAL, choice::MAX_CANDIDATES};
 use crate::{
@@ -13,16 +16,18 @@ use strongroom_domain::{AddressPath, Asset, Reason, Timestamp, governance::Role}
 /// No issuer can block the native asset, so such a transfer usually fails only because the node
 /// lags.
 const NATIVE_RETRY_INTERVAL: Duration = Duration::from_mins(1);
-/// How long only native transfers must keep failing before an alert opens.
-const NATIVE_ALERT_DELAY: Duration = Duration::from_mins(5);
+/// The first delay, for each address at which the asset is rejected. Otherwise retrying many frozen
+/// addresses would leave no time for the others.
+const FIRST_RETRY: Duration = Duration::from_secs(10);
+/// How long a transfer must keep failing before an alert opens.
+const ALERT_DELAY: Duration = Duration::from_mins(5);
 
 /// The rejected transfers, by asset and source address.
 #[derive(Default)]
 pub(super) struct Rejected {
     active: BTreeMap<Asset, BTreeMap<AddressPath, Rejection>>,
-    /// The first and last of each address's recent native rejections. They outlive the retries, so
-    /// that other sweeps in between don't postpone the alert.
-    native: BTreeMap<AddressPath, (Timestamp, Timestamp)>,
+    /// These outlive the retries, so that other sweeps in between don't postpone the alert.
+    streaks: BTreeMap<(Asset, AddressPath), Streak>,
 }
 
 struct Rejection {
@@ -31,19 +36,35 @@ struct Rejection {
     until: Timestamp,
 }
 
+/// Consecutive rejections of one transfer.
+struct Streak {
+    first: Timestamp,
+    last: Timestamp,
+    /// The backoff after the last one.
+    delay: Duration,
+}
+
 impl Rejected {
     pub(super) fn add(&mut self, asset: Asset, at: AddressPath, reason: Reason, now: Timestamp) {
-        let delay = if asset.is_native() { NATIVE_RETRY_INTERVAL } else { RETRY_INTERVAL };
-        if asset.is_native() {
-            self.native.entry(at).or_insert((now, now)).1 = now;
-        }
-        let rejection = Rejection { reason, until: after(now, delay) };
-        self.active.entry(asset).or_default().insert(at, rejection);
+        let addresses = self.active.entry(asset).or_default();
+        let count = u32::try_from(addresses.len().saturating_add(1)).unwrap_or(u32::MAX);
+        let shortest = FIRST_RETRY.saturating_mul(count);
+        let longest = if asset.is_native() { NATIVE_RETRY_INTERVAL } else { RETRY_INTERVAL };
+        let new = Streak { first: now, last: now, delay: Duration::ZERO };
+        let streak = self.streaks.entry((asset, at)).or_insert(new);
+        streak.last = now;
+        streak.delay = streak.delay.saturating_mul(2).max(shortest).min(longest);
+        addresses.insert(at, Rejection { reason, until: after(now, streak.delay) });
+    }
+
+    /// Ends a streak, because the transfer's simulation has succeeded.
+    pub(super) fn clear(&mut self, asset: Asset, at: AddressPath) {
+        self.streaks.remove(&(asset, at));
     }
 
     /// Prunes the rejections that are due for a retry.
     pub(super) fn prune(&mut self, now: Timestamp) {
-        self.native.retain(|_, (_, last)| now < after(*last, NATIVE_ALERT_DELAY));
+        self.streaks.retain(|_, streak| now < after(after(streak.last, streak.delay), ALERT_DELAY));
         self.active.retain(|_, addresses| {
             addresses.retain(|_, rejection| now < rejection.until);
             !addresses.is_empty()
@@ -65,13 +86,17 @@ impl Rejected {
         self.active.is_empty()
     }
 
-    /// Raises an alert while a token is rejected, or the native asset has been for some minutes,
-    /// whatever else the wallet does.
-    pub(super) fn explain(&self, next: Next, now: Timestamp) -> Next {
+    /// Summarizes the rejections, if there are any.
+    pub(super) fn reason(&self) -> Option<Reason> {
         let mut rejections = self.active.values().flat_map(BTreeMap::values);
-        let Some(Rejection { reason, .. }) = rejections.next() else { return next };
-        let count = rejections.count().saturating_add(1);
-        let reason = reasons::token_transfers_would_fail(count, reason);
+        let Rejection { reason, .. } = rejections.next()?;
+        Some(reasons::token_transfers_would_fail(rejections.count().saturating_add(1), reason))
+    }
+
+    /// Raises an alert once a transfer has been rejected for some minutes, whatever else the wallet
+    /// does.
+    pub(super) fn explain(&self, next: Next, now: Timestamp) -> Next {
+        let Some(reason) = self.reason() else { return next };
         let retry = self.active.values().flat_map(BTreeMap::values).map(|each| each.until).min();
         let wait = match next {
             Next::Done => return Next::Done,
@@ -82,10 +107,12 @@ impl Rejected {
                 let reason = reasons::multiple_wallet_problems(wait.reason, reason);
                 return Next::Wait(StateReason { reason, ..wait });
             }
-            Next::Wait(wait) => StateReason { reason, until: wait.until.min(retry), ..wait },
+            Next::Wait(wait) => {
+                StateReason { reason, until: wait.until.into_iter().chain(retry).min(), ..wait }
+            }
         };
-        let is_lasting = self.active.keys().any(|asset| !asset.is_native())
-            || self.native.values().any(|(first, last)| *last >= after(*first, NATIVE_ALERT_DELAY));
+        let is_lasting =
+            self.streaks.values().any(|streak| streak.last >= after(streak.first, ALERT_DELAY));
         Next::Wait(if is_lasting { wait.alert(Role::Officer) } else { wait })
     }
 }

@@ -176,7 +176,8 @@ fn an_alert_names_the_sibling_that_keeps_a_rotated_key_in_use() {
 fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
     let native = |units| NETWORK.native_asset().amount(Amount::new(units));
-    assert_eq!(alert(next(&state, 1_001)), reasons::rotation_max_fee_too_low(native(1_000)));
+    let too_low = reasons::rotation_max_fee_too_low(native(1_000), native(2_002), native(4_004));
+    assert_eq!(alert(next(&state, 1_001)), too_low);
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
@@ -187,7 +188,8 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
     // The first internal transfer was authorized to cost 800, so 700 of 1 500 are left.
-    assert_eq!(alert(next(&state, 701)), reasons::rotation_budget_low(native(700), native(1_500)));
+    let used_up = reasons::rotation_budget_low(native(700), native(1_500), native(2_800));
+    assert_eq!(alert(next(&state, 701)), used_up);
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
 }
@@ -221,8 +223,8 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     };
     assert_eq!(choose(900, 1_000), load(1_000));
     assert_eq!(choose(900, 6_000), load(5_000), "it costs no more than the wallet has");
-    assert_eq!(choose(1_001, 1_000), Choice::TooExpensive);
-    assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001), AddressPath::OMNIBUS));
+    assert_eq!(choose(1_001, 1_000), Choice::TooExpensive(Amount::new(1_001)));
+    assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001)));
 }
 
 fn chosen(state: &State, tokens: &Tokens, limits: &InternalTransferLimits, fee: u128) -> Choice {
@@ -252,15 +254,16 @@ fn choose_with(
 
 /// The deposit address first gets a gas top-up, and then the token is swept.
 #[test]
-fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
+fn a_token_at_a_clients_address_gets_gas_until_its_deposit_has_cost_the_max_fee() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
     let client = AddressPath::deposit(1);
     let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
     let deposit = DepositId::derive(NETWORK, "a token");
-    let receive = |state: &mut State, asset, amount| {
+    let receive = |state: &mut State, asset: Asset, amount| {
         let amount = Amount::new(amount);
+        let deposit = if asset.is_native() { DepositId::derive(NETWORK, "gas") } else { deposit };
         let received = FundsReceived { deposit, path: client, asset, amount };
         put(state, Stream::Wallet(OLD), WalletEvent::from(received));
     };
@@ -271,22 +274,27 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     let Choice::Move(gas) = chosen(&state, &tokens, &limits, 200) else { panic!("no gas") };
     assert_eq!((gas.from, gas.gas_for), (AddressPath::OMNIBUS, Some(gas_receiver)));
     assert_eq!((gas.amount, gas.max_fee), (Amount::new(400), Amount::new(600)));
-    assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive);
+    assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive(Amount::new(1_002)));
     receive(&mut state, UTXOS, 400);
     let Choice::Move(load) = chosen(&state, &tokens, &limits, 300) else { panic!("no move") };
     assert_eq!((load.from, load.asset, load.amount), (client, token, Amount::new(70)));
     assert_eq!(load.max_fee, Amount::new(400), "it costs no more than the address has");
-    // The gas for this deposit was requested already, and fees have risen since.
+    // That gas and its fee have cost 450, and fees have risen since.
     let transfer = TransferId::for_gas(deposit, Timestamp::EPOCH);
     let derived =
         AddressDerived { address: "0xClient".parse().unwrap(), path: client, account: None };
     let mut requested = swept(next(&rotated(50_000), 200));
-    requested.intent.transfer = transfer;
+    (requested.intent.transfer, requested.intent.subtract_fee) = (transfer, false);
+    (requested.intent.amount, requested.intent.max_fee) = (Amount::new(400), Amount::new(50));
     requested.intent.destination = derived.address.clone();
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     put(&mut state, Stream::Transfer(transfer), TransferEvent::from(requested));
-    let needs = Choice::Needs(Amount::new(450), client);
-    assert_eq!(chosen(&state, &tokens, &limits, 450), needs);
+    let Choice::Move(more) = chosen(&state, &tokens, &limits, 450) else { panic!("no gas") };
+    assert_eq!((more.amount, more.max_fee), (Amount::new(100), Amount::new(450)));
+    let max_fee = Amount::new(1_050);
+    assert_eq!(chosen(&state, &tokens, &limits, 500), Choice::TooExpensive(max_fee));
+    let raised = InternalTransferLimits { max_fee, ..limits };
+    assert!(matches!(chosen(&state, &tokens, &raised, 500), Choice::Move(_)));
 }
 
 #[test]
@@ -321,8 +329,8 @@ fn a_step_considers_a_limited_number_of_addresses() {
         Some(Amount::new(1_001))
     };
     let chosen = choose_with(&state, &tokens, &limits, &fee, &Rejected::default());
-    assert_eq!(chosen, Choice::TooExpensive);
-    assert_eq!(calls.get(), MAX_CANDIDATES, "once for each address");
+    assert_eq!(chosen, Choice::TooExpensive(Amount::new(2_002)));
+    assert_eq!(calls.get(), 2 * MAX_CANDIDATES, "a sweep and a top-up for each address");
 }
 
 /// Issuers freeze single addresses all the time.
@@ -363,27 +371,31 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     );
     assert_eq!(next(&state, &rejected), (UTXOS, AddressPath::deposit(1)));
 
-    let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no alert") };
+    let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no wait") };
     let cause = reasons::token_transfer_rejected(token, "frozen");
     assert_eq!(wait.reason, reasons::token_transfers_would_fail(20, &cause));
-    assert!(wait.alert.is_some());
     rejected.prune(after(start, RETRY_INTERVAL));
     assert_eq!(rejected.explain(Next::Continue, start), Next::Continue);
 }
 
 /// A node that lags behind a deposit rejects its sweep.
 #[test]
-fn a_rejected_native_sweep_is_retried_before_it_raises_an_alert() {
-    let (mut rejected, start) = (Rejected::default(), Timestamp::default());
-    let reason = reasons::token_transfer_rejected(UTXOS, "0xClient");
-    for minute in 0..=5 {
-        let now = start.plus_seconds(minute * 60);
-        rejected.prune(now);
-        assert!(rejected.is_empty());
-        rejected.add(UTXOS, AddressPath::deposit(1), reason.clone(), now);
-        let idle = StateReason::new(reason.clone()).until(after(now, RETRY_INTERVAL));
-        let Next::Wait(wait) = rejected.explain(Next::Wait(idle), now) else { panic!("no wait") };
-        assert_eq!((wait.until, wait.alert.is_some()), (Some(now.plus_seconds(60)), minute == 5));
+fn a_rejected_sweep_is_retried_before_it_raises_an_alert() {
+    let native = [10, 20, 40, 60, 60, 60, 60, 60];
+    for (asset, delays) in [(UTXOS, native), (usdc().0, [10, 20, 40, 80, 160, 320, 640, 1_280])] {
+        let (mut rejected, mut elapsed) = (Rejected::default(), 0);
+        let reason = reasons::token_transfer_rejected(asset, "0xClient");
+        for delay in delays {
+            let now = Timestamp::default().plus_seconds(elapsed);
+            rejected.prune(now);
+            assert!(rejected.is_empty());
+            rejected.add(asset, AddressPath::deposit(1), reason.clone(), now);
+            let idle = Next::Wait(StateReason::new(reason.clone()));
+            let Next::Wait(wait) = rejected.explain(idle, now) else { panic!("no wait") };
+            assert_eq!(wait.until, Some(now.plus_seconds(delay)));
+            assert_eq!(wait.alert.is_some(), elapsed >= 300);
+            elapsed += delay;
+        }
     }
 }
 
@@ -434,7 +446,7 @@ fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
     let fee = |count: usize| Some(Amount::new(100 + 50 * u128::try_from(count).unwrap()));
     match choose(AddressPath::OMNIBUS, UTXOS, &parts, fee, Amount::new(max_cost)) {
         Choice::Move(load) => Ok(load.utxos.len()),
-        none @ (Choice::TooExpensive | Choice::Needs(..) | Choice::TooLittle) => {
+        none @ (Choice::TooExpensive(_) | Choice::Needs(_) | Choice::TooLittle) => {
             Err(Box::new(none))
         }
     }
@@ -451,5 +463,5 @@ fn an_internal_transfer_takes_as_many_utxos_as_are_worth_it_together() {
     assert_eq!(taken(&[2_000, 2_000, 2_000], 1_000), Ok(3));
     // If spending all of them costs too much, the transfer spends fewer.
     assert_eq!(taken(&[10_000, 10_000, 10_000], 200), Ok(2));
-    assert_eq!(taken(&[10_000], 149), Err(Box::new(Choice::TooExpensive)));
+    assert_eq!(taken(&[10_000], 149), Err(Box::new(Choice::TooExpensive(Amount::new(150)))));
 }

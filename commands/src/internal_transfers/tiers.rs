@@ -136,11 +136,16 @@ fn move_excess(
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee =
         if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
-    if fee(asset, key, utxos.len()).is_none_or(|cost| cost > max_fee) {
-        return Ok(too_expensive(from.network, limits));
+    let cost = fee(asset, key, utxos.len()).unwrap_or(Amount::new(u128::MAX));
+    // No higher limit would help.
+    if asset.is_native() && cost > max_internal_transfer_cost(amount) {
+        return Ok(Step::Wait(StateReason::new(reasons::remainder_not_worth_fee())));
+    }
+    if cost > max_fee {
+        return Ok(Step::Wait(too_expensive(from.network, limits, cost)));
     }
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
-        return Ok(needs_native_asset(from, max_fee, AddressPath::OMNIBUS));
+        return Ok(Step::Wait(needs_native_asset(from, max_fee)));
     }
     let load = Load { from: AddressPath::OMNIBUS, asset, utxos, amount, max_fee, gas_for: None };
     request_internal_transfer(input, limits, load)

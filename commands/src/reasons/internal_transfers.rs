@@ -51,25 +51,37 @@ strongroom_domain::define_reasons! {
     sweeps_need_gas_station(cause: &Reason) =
         "deposits aren't being swept: {cause}",
         next "Propose a policy with a gas station for the network: an account and its limits";
-    rotation_budget_low(left: AssetAmount, total: AssetAmount) =
+    rotation_budget_low(left: AssetAmount, total: AssetAmount, sufficient_total: AssetAmount) =
         "only {left} is left of the rotation's fee budget of {total}",
-        next "Propose the rotation again with a higher `fee_total`";
-    rotation_max_fee_too_low(max_fee: AssetAmount) =
+        next "Propose the rotation again with a `fee_total` of at least {sufficient_total}";
+    rotation_max_fee_too_low(
+        max_fee: AssetAmount,
+        sufficient_limit: AssetAmount,
+        sufficient_total: AssetAmount,
+    ) =
         "a rotation transfer currently costs more than the approved max fee of {max_fee}",
-        next "Wait for lower fees, or propose the rotation again with a higher `max_fee`";
-    daily_fee_budget_low(left: AssetAmount, total: AssetAmount) =
+        next "Propose the rotation again with a `max_fee` of {sufficient_limit} and a `fee_total` \
+              of at least {sufficient_total}, or wait for lower fees";
+    daily_fee_budget_low(left: AssetAmount, total: AssetAmount, sufficient_total: AssetAmount) =
         "only {left} is left of the daily fee budget of {total}",
-        next "Wait for the next day (UTC), or propose a policy with a higher `per_day`";
-    gas_station_max_fee_too_low(max_fee: AssetAmount) =
+        next "Propose a policy whose gas station has a `per_day` of at least {sufficient_total}, \
+              or wait for the next day (UTC)";
+    gas_station_max_fee_too_low(
+        max_fee: AssetAmount,
+        sufficient_limit: AssetAmount,
+        sufficient_total: AssetAmount,
+    ) =
         "an internal transfer currently costs more than the gas station's max fee of {max_fee}",
-        next "Wait for lower fees, or propose a policy that raises it";
+        next "Propose a policy whose gas station has a `max_fee` of {sufficient_limit} and a \
+              `per_day` of at least {sufficient_total}, or wait for lower fees";
     omnibus_address_lacks_gas(address: &str, fee: AssetAmount) =
         "omnibus address {address} lacks the {fee} of gas needed to move its tokens",
         next "Send that amount to the address, or close the tokens in the policy";
-    deposit_address_lacks_gas(address: &str, fee: AssetAmount) =
-        "deposit address {address} lacks the {fee} of gas needed to sweep its tokens",
-        next "Send that amount to the address, or wait for lower fees or for the gas top-up that \
-              follows the client's next deposit";
+    awaiting_gas_top_up() =
+        "waiting for a gas top-up of the deposit address";
+    fee_account_lacks_gas(account: AccountId, amount: AssetAmount) =
+        "account {account} lacks the {amount} needed to raise an internal transfer's max fee",
+        next "Fund the account";
     gas_account_low(account: AccountId, available: AssetAmount, budget: AssetAmount) =
         "gas station account {account} has {available}, less than the daily fee budget of \
          {budget}",

@@ -61,13 +61,13 @@ strongroom_domain::define_reasons! {
         next "Propose a higher max fee, or cancel the withdrawal";
     gas_funding_blocked(cause: Reason) =
         "{cause}",
-        next "Wait for lower fees, or send the native asset to the wallet's omnibus address";
+        next "Send the native asset to the wallet's omnibus address";
     internal_transfer_would_fail(cause: Reason) =
         "the internal transfer would fail: {cause}",
         next "Find out why. The server retries automatically";
     token_sweep_blocked(cause: Reason) =
         "{cause}",
-        next "Wait for lower fees, or close the token in the policy";
+        next "Fix the cause, or close the token in the policy. The server retries automatically";
     awaiting_inclusion() =
         "waiting for a block to include the transaction";
     awaiting_node_acceptance() =
@@ -121,8 +121,7 @@ strongroom_domain::define_reasons! {
          UTXOs, include that transaction's ID";
     sweep_rejected_by_node(rejection: &str) =
         "the node rejects the sweep ({rejection})",
-        next "If a reorg has removed its deposit, do nothing: the sweep is completed or canceled \
-         when the address next receives funds. Otherwise propose to cancel it";
+        next "If this persists, check reconciliation for a shortfall, or propose to cancel it";
     stuck_behind_mempool_conflict() =
         "the node rejects the latest attempt at any fee, because of other transactions in its \
          mempool",

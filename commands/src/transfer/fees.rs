@@ -71,7 +71,7 @@ impl Replacement<'_> {
         planner(request.intent.network())?.replace(&context, &stuck, tx_params)
     }
 
-    fn is_underpriced(&self, unsigned: &Bytes) -> bool {
+    pub(super) fn is_underpriced(&self, unsigned: &Bytes) -> bool {
         let network = self.attempts.request.intent.network();
         let is_underpriced = planner(network)
             .ok()

@@ -11,6 +11,7 @@
 //! | signed | `submit`: broadcast the transaction | a transaction that the node already has |
 //! | broadcast | `watch`: wait until it has enough confirmations, and record that | a lookup that is retried |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that conflicts with the earlier ones | nothing, or the attempt |
+//! | broadcast, at its max fee, and automatic | `internal_fees`: raise the max fee, after a gas top-up if necessary | nothing, the top-up or the increase |
 //! | broadcast, at its max fee, and blocking later nonces | `fees`: have the gas station subsidize it | nothing, or the subsidy |
 //!
 //! **The point of no return** is when the last required signer responds to the request for its part
@@ -30,6 +31,7 @@ mod destination;
 mod failure;
 mod fees;
 mod give_up;
+mod internal_fees;
 mod overdue;
 mod plan;
 mod reorg;
@@ -216,7 +218,9 @@ impl Job for Transfers {
             return Ok(Next::Done);
         }
         let next = self.advance(*id, &transfer, scratch).await?;
-        let undone = transfer.attempts().and_then(|attempts| attempts.undone.as_ref());
+        // An automatic transfer has no recipient to notify.
+        let payment = transfer.attempts().filter(|attempts| !attempts.request.is_automatic());
+        let undone = payment.and_then(|attempts| attempts.undone.as_ref());
         match (next, undone) {
             (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
                 Ok(Next::Wait(undone_wait(wait, block)))
@@ -283,6 +287,9 @@ impl Transfers {
                 return Ok(Next::Wait(wait.until(after(self.bus.now(), self.settings.look_every))));
             }
             return Ok(Next::Wait(wait));
+        }
+        if let Some(next) = self.fund_stranded_sweep(transfer).await? {
+            return Ok(next);
         }
         if let Some(attempts) = transfer.attempts()
             && self.bus.read(|state| replace::must_be_canceled(state, transfer))

@@ -235,9 +235,6 @@ impl Transfers {
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
         let is_payment = !request.is_automatic();
-        // A gas top-up for one of the wallet's addresses. An allowance waits in the same way.
-        let brings_gas =
-            !is_payment && request.intent.asset.is_native() && !request.intent.subtract_fee;
         let (reason, role) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),
             // Only replacements can expire, and this is the first attempt.
@@ -258,12 +255,11 @@ impl Transfers {
             PlanError::AboveMaxFee(reason) if is_payment => {
                 (reasons::withdrawal_max_fee_too_low(reason), Role::Initiator)
             }
-            // No other transfer can top up gas for the same deposit.
-            PlanError::WouldFail(reason)
-            | PlanError::AboveMaxFee(reason)
-            | PlanError::Impossible(reason)
-                if brings_gas =>
-            {
+            PlanError::AboveMaxFee { .. } if request.allows().is_some() => {
+                return self.raise_allowance_max_fee(request, plan_error.reason()).await;
+            }
+            // A failed grant would end its call.
+            PlanError::Impossible(reason) if request.allows().is_some() => {
                 (reasons::gas_funding_blocked(reason), Role::Initiator)
             }
             // The `internal_transfers` job doesn't simulate the built transaction, so it could

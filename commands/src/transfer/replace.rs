@@ -176,7 +176,7 @@ impl Transfers {
             Ok(planned) => planned,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        if let Some(next) = self.subsidize(attempts, returns, &planned).await? {
+        if let Some(next) = self.extend_fee_limit(attempts, returns, &planned).await? {
             return Ok(next);
         }
         let planned = self.with_current_limit(&replacement, planned).await;

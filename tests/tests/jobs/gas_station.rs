@@ -4,9 +4,12 @@
 use super::Scenario;
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::nodes::{ETHEREUM, EvmNode};
+use super::nodes::{ETHEREUM, EvmNode, rpc_response};
 use super::transfers::{Node, pay};
+use serde_json::{Value, json};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use strongroom_chains::ethereum;
 use strongroom_commands::Bus;
 use strongroom_commands::worker::Worker;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
@@ -138,5 +141,56 @@ impl Scenario for Frozen {
         // The gas top-up and the sweep of the other address.
         log.assert_counts(&[("transfer.internal_requested", 2), ("transfer.confirmed", 2)]).await;
         log.assert_counts(&[("wallet.balance_frozen", 18), ("account.frozen_changed", 18)]).await;
+    }
+}
+
+/// Like [`Sweep`], but the base fee rises tenfold just as the signed sweep reaches the node.
+pub(crate) struct FeeSpike(Sweep);
+
+fn respond_with_spike(chain: &EvmNode, base_fee: &AtomicU64, request: &Value) -> Value {
+    if request["method"] == "eth_feeHistory" {
+        let wei = format!("{:#x}", base_fee.load(Ordering::SeqCst));
+        return rpc_response(request, &json!({ "baseFeePerGas": [wei, wei] }));
+    }
+    if request["method"] == "eth_sendRawTransaction" {
+        let raw = request["params"][0].as_str().unwrap().trim_start_matches("0x");
+        let network = ethereum::Chain::for_network(ETHEREUM).unwrap();
+        let sent = ethereum::decode_signed(network, &hex::decode(raw).unwrap()).unwrap().unsigned;
+        if sent.token().unwrap().is_some() && sent.gas().max_fee_per_gas < 10 {
+            base_fee.store(10, Ordering::SeqCst);
+            let message = "max fee per gas less than block base fee";
+            let error = json!({ "code": -32000, "message": message });
+            return json!({ "jsonrpc": "2.0", "id": request["id"], "error": error });
+        }
+    }
+    chain.respond(request)
+}
+
+impl Scenario for FeeSpike {
+    async fn prepare(log: &FaultyLog) -> Self {
+        let mut sweep = Sweep::prepare(log).await;
+        let bus = &sweep.cluster.bus;
+        bus.change_policy(|policy| {
+            let station = policy.gas_station.get_mut(&ETHEREUM).unwrap();
+            (station.max_fee, station.per_day) = (Amount::new(5_000_000), Amount::new(50_000_000));
+        })
+        .await;
+        let (chain, base_fee) = (Arc::clone(&sweep.chain), AtomicU64::new(1));
+        sweep.node =
+            Node::start(log, move |request| respond_with_spike(&chain, &base_fee, request)).await;
+        Self(sweep)
+    }
+
+    fn start(&self, bus: &Bus, worker: &mut Worker) {
+        self.0.start(bus, worker);
+    }
+
+    fn is_complete(&self, bus: &Bus) -> bool {
+        self.0.is_complete(bus)
+    }
+
+    async fn check(&self, log: &FaultyLog) {
+        // The client isn't credited with either top-up.
+        log.assert_counts(&[("transfer.max_fee_raised", 1), ("deposit.seen", 2)]).await;
     }
 }

@@ -260,6 +260,11 @@ fn tokens_that_an_issuer_has_frozen_hold_up_no_others() {
     simulate(complete::<gas_station::Frozen>(None));
 }
 
+#[test]
+fn a_signed_sweep_gets_more_gas_when_fees_rise_tenfold() {
+    simulate(complete::<gas_station::FeeSpike>(None));
+}
+
 /// A hung database must not hang the worker, which waits like this after each step that timed out.
 #[tokio::test]
 async fn waiting_for_durable_entries_reads_none() {

@@ -203,7 +203,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
 }
 
 #[test]
-fn a_sweep_whose_deposit_was_reorged_away_does_not_block_the_next_deposit() {
+fn a_sweep_whose_deposit_was_reorged_away_is_canceled_without_a_vote() {
     let network = Network::ETHEREUM_DEV;
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
@@ -222,9 +222,15 @@ fn a_sweep_whose_deposit_was_reorged_away_does_not_block_the_next_deposit() {
     node.mine(1);
     desk.await_available(&client.account, 0);
 
-    strongroom.deposit(&client, deposited / 2);
-    assert_eq!(desk.await_attempt(&sweep, 2, "broadcast_at")["purpose"], "cancellation");
+    // The address is empty, so the cancellation waits for a gas top-up.
+    desk.await_transfer(&sweep, |details| {
+        node.mine(1);
+        !details["attempts"][1]["broadcast_at"].is_null()
+    });
     strongroom.networks.mine(network, FINALIZED_DEPTH);
     desk.wait_for(&sweep, &["canceled_on_chain"]);
+    assert_eq!(desk.available(&client.account), 0, "the gas isn't credited to the client");
+
+    strongroom.deposit(&client, deposited / 2);
     strongroom.collect(&home, network.native_asset());
 }

@@ -23,7 +23,7 @@ mod render;
 mod tests;
 pub(crate) mod wire;
 
-pub use param::{AssetAmount, FiatAmount, IntoReasonParam, ReasonParam};
+pub use param::{AssetAmount, FiatAmount, IntoReasonParam, ReasonParam, sanitize_text};
 pub use render::ReasonRenderer;
 
 use crate::{TextError, reasons};
@@ -37,12 +37,17 @@ const MAX_BYTES: usize = 2048;
 const MAX_DEPTH: usize = 8;
 /// The longest code or parameter name, in bytes.
 const MAX_IDENTIFIER_BYTES: usize = 64;
+/// The number of characters at which a diagnostic is truncated.
+const MAX_DIAGNOSTIC_CHARS: usize = 1000;
 
 /// A stable code with typed parameters. Create one with a function from [`reasons`], or from
 /// another crate's [`define_reasons!`](crate::define_reasons) block.
 ///
 /// It is stored as `{"code": "…", "params": {"name": {"type": value}}}`. The encoding is
 /// self-describing, so a reader can store and display a code that only a newer build knows.
+///
+/// All of its text is [sanitized](sanitize_text) when it is created or parsed, so callers can pass
+/// text from a chain, a node or a provider as they received it.
 ///
 /// [`fmt::Display`] renders it without names or token decimals, which suits process logs. Use a
 /// [`ReasonRenderer`] for anything that users read.
@@ -110,7 +115,7 @@ impl Reason {
         let names = template.params.iter().map(|name| Identifier(Cow::Borrowed(name)));
         Self(Box::new(ReasonParts {
             code: Identifier(template.code.into()),
-            params: names.zip(values).collect(),
+            params: names.zip(values.into_iter().map(ReasonParam::sanitized)).collect(),
             template: Some(template),
             diagnostic: None,
         }))
@@ -147,7 +152,8 @@ impl Reason {
     /// but neither serialized nor compared, so it can't reach the log. Must not contain a secret.
     #[must_use]
     pub fn with_diagnostic(mut self, error: impl fmt::Display) -> Self {
-        self.0.diagnostic = Some(error.to_string());
+        let excerpt: String = error.to_string().chars().take(MAX_DIAGNOSTIC_CHARS).collect();
+        self.0.diagnostic = Some(sanitize_text(&excerpt));
         self
     }
 

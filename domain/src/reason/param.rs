@@ -7,11 +7,11 @@ use crate::{
     SubjectId, SuspensionId, Timestamp, TokenId, TransferId, Txid, UserId, WalletId,
     governance::Role,
     labels::LabelTarget,
-    policy::{EffectKind, Label, TimeSpan},
+    policy::{EffectKind, Label, TimeSpan, is_hidden},
     screening::ScreeningCheck,
     wallet::OutPoint,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::{collections::BTreeSet, time::Duration};
 
 /// An amount together with its asset, which is what it takes to display it. See [`Asset::amount`].
@@ -53,15 +53,50 @@ pub enum ReasonParam {
     /// A user or service account, rendered by name if the renderer knows it.
     User(UserId),
     /// An identifier, or text from outside Strongroom, such as a user's note. Never our own prose.
-    /// It is untrusted, so it is quoted and escaped unless it is a single plain word.
-    Text(String),
+    /// It is untrusted, so a reason holds it [sanitized](sanitize_text), and renders it in quotes
+    /// unless it is a single plain word.
+    Text(#[serde(deserialize_with = "deserialize_text")] String),
     /// The underlying cause.
     Reason(Reason),
     /// Rendered with commas, or with semicolons between reasons.
     List(Vec<Self>),
 }
 
+/// Makes text from outside Strongroom safe to store and show. Line breaks and other whitespace
+/// become spaces, and all other [hidden characters](is_hidden) become U+FFFD.
+///
+/// A [`Reason`] does this to its own parameters and diagnostic.
+pub fn sanitize_text(text: &str) -> String {
+    let replace = |character: char| {
+        if character.is_whitespace() {
+            ' '
+        } else if is_hidden(character) {
+            char::REPLACEMENT_CHARACTER
+        } else {
+            character
+        }
+    };
+    text.chars().map(replace).collect()
+}
+
+/// Sanitizes a signer's text on receipt. It also makes readers reject an entry with unsanitized
+/// text, which no longer re-encodes to the same bytes.
+fn deserialize_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(sanitize_text(&String::deserialize(deserializer)?))
+}
+
 impl ReasonParam {
+    /// Sanitizes the text that this parameter is or lists. That of a cause already is.
+    pub(super) fn sanitized(self) -> Self {
+        if let Self::Text(text) = self {
+            Self::Text(sanitize_text(&text))
+        } else if let Self::List(items) = self {
+            Self::List(items.into_iter().map(Self::sanitized).collect())
+        } else {
+            self
+        }
+    }
+
     /// Returns the reasons that this parameter is or lists.
     pub(super) fn reasons_mut(&mut self) -> Vec<&mut Reason> {
         if let Self::Reason(reason) = self {

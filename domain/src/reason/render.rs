@@ -10,9 +10,6 @@ use crate::{
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// The number of characters at which a diagnostic is truncated.
-const MAX_DIAGNOSTIC_CHARS: usize = 1000;
-
 static NO_TOKENS: Tokens = Tokens(BTreeMap::new());
 
 /// Renders reasons in human units, and with names instead of IDs.
@@ -68,7 +65,7 @@ impl<'a> ReasonRenderer<'a> {
             None => self.code_and_params(reason),
         };
         match &reason.0.diagnostic {
-            Some(diagnostic) => format!("{summary}: {}", escape_diagnostic(diagnostic)),
+            Some(diagnostic) => format!("{summary}: {diagnostic}"),
             None => summary,
         }
     }
@@ -225,16 +222,4 @@ fn duration(seconds: u64) -> String {
         .map(|(count, unit)| format!("{count} {unit}{}", if *count == 1 { "" } else { "s" }))
         .collect();
     if parts.is_empty() { "0 seconds".to_owned() } else { parts.join(" ") }
-}
-
-/// Truncates a diagnostic, and escapes line breaks, terminal sequences and bidi overrides.
-fn escape_diagnostic(diagnostic: &str) -> String {
-    let mut escaped = String::new();
-    for character in diagnostic.chars().take(MAX_DIAGNOSTIC_CHARS) {
-        match character {
-            ' '..='~' => escaped.push(character),
-            _ => escaped.extend(character.escape_debug()),
-        }
-    }
-    escaped
 }

@@ -128,12 +128,30 @@ fn a_signer_cannot_imitate_the_accusation_of_another() {
 #[test]
 fn hostile_strings_stay_on_one_line() {
     let hostile = "{value}\n\u{1b}[2K\u{202e}";
-    let escaped = r"{value}\n\u{1b}[2K\u{202e}";
     let message = value(hostile).with_diagnostic(hostile).to_string();
-    assert_eq!(message, format!("\"{escaped}\": {escaped}"));
+    let quoted = r#""{value} \u{fffd}[2K\u{fffd}": "#;
+    assert_eq!(message.strip_prefix(quoted), Some("{value} \u{fffd}[2K\u{fffd}"));
     let hostile_name = json!({ "code": "a", "params": { hostile: { "number": 1 } } });
     for forged in [json!({ "code": hostile }), hostile_name] {
         serde_json::from_value::<Reason>(forged).unwrap_err();
+    }
+}
+
+#[test]
+fn text_is_sanitized_however_it_enters_a_reason() {
+    let (hostile, clean) = ("ü\0b\u{1b}c\n\u{9b}", "ü\u{fffd}b\u{fffd}c \u{fffd}");
+    let params = json!({ "value": { "list": [{ "text": hostile }] } });
+    let sent = json!({ "code": "value", "params": params, "diagnostic": hostile });
+    let received: Refusal =
+        serde_json::from_value(json!({ "code": "policy", "reason": sent })).unwrap();
+    for reason in [
+        value(vec![hostile]).with_diagnostic(hostile),
+        value(vec![ReasonParam::Text(hostile.to_owned())]).with_diagnostic(hostile),
+        received.reason,
+    ] {
+        assert_eq!(ReasonRenderer::default().json_params(&reason)["value"], json!([clean]));
+        assert_eq!(reason.diagnostic(), Some(clean));
+        assert_eq!(serde_json::from_value::<Reason>(json!(reason)).unwrap(), reason);
     }
 }
 

@@ -25,8 +25,12 @@ pub(crate) fn serialize<S: Serializer>(reason: &Reason, serializer: S) -> Result
 /// never logs, in alerts and state reasons.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Reason, D::Error> {
     let WireReason { code, params, diagnostic } = WireReason::deserialize(deserializer)?;
-    Ok(Reason(Box::new(ReasonParts { code, params, template: None, diagnostic }))
-        .truncated_for_log())
+    let mut reason =
+        Reason(Box::new(ReasonParts { code, params, template: None, diagnostic: None }));
+    if let Some(diagnostic) = diagnostic {
+        reason = reason.with_diagnostic(diagnostic);
+    }
+    Ok(reason.truncated_for_log())
 }
 
 impl Reason {

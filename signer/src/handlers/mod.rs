@@ -221,9 +221,8 @@ impl Signer {
         let response = match serde_json::from_slice::<SignerRequest>(body) {
             Ok(request) => self.handle_request(request),
             Err(error) => {
-                // The error quotes the untrusted request, so escape and truncate it.
-                let excerpt: String =
-                    error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
+                // The error quotes the untrusted request, so truncate it.
+                let excerpt: String = error.to_string().chars().take(MAX_ERROR_CHARS).collect();
                 let reason = reasons::signer_request_malformed().with_diagnostic(excerpt);
                 SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
             }

@@ -45,3 +45,12 @@ async fn a_solana_program_or_mint_is_rejected() {
         assert_eq!(is_rejected(Network::SOLANA, to, responses).await, expected, "{owner}");
     }
 }
+
+#[tokio::test]
+async fn a_nodes_message_has_no_control_characters() {
+    let error = json!({ "code": 3, "message": "a\0b\u{1b}c" });
+    let responses = vec![("eth_chainId", json!("0x1")), ("eth_getCode", error)];
+    let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
+    let error = node.has_code(&super::USDC.parse().unwrap()).await.unwrap_err();
+    assert!(error.to_string().contains("a\u{fffd}b\u{fffd}c"), "{error}");
+}

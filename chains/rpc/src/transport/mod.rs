@@ -23,7 +23,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 use strongroom_chains::SignedTx;
-use strongroom_domain::Txid;
+use strongroom_domain::{Txid, reason::sanitize_text};
 use tokio::time::Instant;
 
 /// The default response size limit. A full Bitcoin block at verbosity 2 is about 20 MB.
@@ -524,9 +524,9 @@ fn parse_retry_after(value: &str, now: SystemTime) -> Option<Duration> {
     Some(delay.min(MAX_RETRY_AFTER))
 }
 
-/// Truncates an untrusted message from a node to [`MESSAGE_LIMIT`] characters.
+/// Truncates an untrusted message from a node to [`MESSAGE_LIMIT`] characters, and sanitizes it.
 pub(crate) fn shorten(foreign: &str) -> String {
-    foreign.chars().take(MESSAGE_LIMIT).collect()
+    sanitize_text(&foreign.chars().take(MESSAGE_LIMIT).collect::<String>())
 }
 
 #[cfg(test)]

@@ -225,7 +225,7 @@ error_codes! {
     FreezeState = "freeze_state",
     /// The time lock has not elapsed.
     TimeLock = "time_lock",
-    /// The reason is missing or too long.
+    /// The reason is missing, is too long or contains U+0000.
     ReasonMissing = "reason_missing",
     /// The price is zero, stale, or not from the policy's price source.
     PriceInvalid = "price_invalid",

@@ -122,12 +122,27 @@ pub fn decide(
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
     let evidence = evidence_for(state, &command);
+    let has_nul = contains_nul(&command);
     let events = batch::with_members(state, events_of(state, command, now)?)?;
+    // After the command's own rules, whose refusals name the field.
+    if has_nul {
+        return ErrorCode::LogUnlawful.refuse(reasons::text_contains_nul());
+    }
     evidence.check(state, &events)?;
     let events = overdrafts::with_repayments(state, events)?.0;
     crate::governance::check_protocol_version_is_known(&events)?;
     capacity::check_postings(state, &events)?;
     Ok(events)
+}
+
+/// Whether any string in the command contains U+0000. PostgreSQL can't store it as `text` or `jsonb`,
+/// so one such entry would stall the log's consumers. Searching the encoding covers every field.
+fn contains_nul(command: &Command) -> bool {
+    const ESCAPE: &str = r"\u0000";
+    // The text after an escaped backslash isn't an escape. The first search is only a fast path.
+    serde_json::to_string(command).is_ok_and(|json| {
+        json.contains(ESCAPE) && json.split(r"\\").any(|part| part.contains(ESCAPE))
+    })
 }
 
 /// Validates the IDs that a command assigns to a new transfer or proposal: they must be newer than

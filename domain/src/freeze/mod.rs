@@ -312,10 +312,14 @@ impl std::fmt::Display for FreezeScope {
     }
 }
 
-/// Refuses a reason that is empty or too long.
+/// Refuses a reason that is empty, is too long or contains U+0000. Signers check halts with this, so
+/// that they accept none that the log can't record.
 pub(crate) fn check_reason(reason: &str) -> Result<(), Refusal> {
     if reason.trim().is_empty() || reason.len() > MAX_REASON {
         return ErrorCode::ReasonMissing.refuse(reasons::note_length_invalid(MAX_REASON));
+    }
+    if reason.contains('\0') {
+        return ErrorCode::ReasonMissing.refuse(reasons::text_contains_nul());
     }
     Ok(())
 }

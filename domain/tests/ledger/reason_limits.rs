@@ -4,7 +4,8 @@
 use crate::{commands::block, ledger::*, names::*};
 use serde_json::json;
 use strongroom_domain::{
-    Amount, Command, ErrorCode, Reason, key::Quarantined, reasons, transfer::AttemptRefused,
+    Amount, Command, ErrorCode, Reason, State, decide, key::Quarantined, reasons,
+    transfer::AttemptRefused,
 };
 
 fn nested(depth: usize) -> Reason {
@@ -51,4 +52,35 @@ fn truncated_reasons_and_unknown_codes_are_recorded() {
         let lose = Command::LoseSigner { signer: signer(1), reason };
         assert_eq!(TestLedger::initialized().execute(lose).unwrap().len(), 1);
     }
+}
+
+/// A block hash stands for any string that no rule restricts.
+#[test]
+fn no_string_in_a_command_can_contain_nul() {
+    let mut state = State::default();
+    for recorded in TestLedger::funded().history {
+        if let Command::SeeDeposit { deposit, seen } = &recorded.command {
+            for hash in ["a\0", "\\\0", r"\u0000", r"\\u0000"] {
+                let mut seen = seen.clone();
+                seen.block.hash = hash.into();
+                let command = Command::SeeDeposit { deposit: *deposit, seen };
+                let reason =
+                    decide(&state, command, recorded.time).err().map(|refusal| refusal.reason);
+                assert_eq!(
+                    reason,
+                    hash.contains('\0').then(reasons::text_contains_nul),
+                    "{hash:?}"
+                );
+            }
+            return;
+        }
+        state.evolve(&recorded).unwrap();
+    }
+    panic!("the ledger has no deposit");
+}
+
+#[test]
+fn a_halt_that_the_log_cannot_record_is_invalid() {
+    let halt = TestLedger::with_officers().signed_halt(OLA, "a\0b");
+    assert_eq!(halt.check_size().unwrap_err().reason, reasons::text_contains_nul());
 }

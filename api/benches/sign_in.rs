@@ -85,7 +85,7 @@ fn session(now: Timestamp) -> Outcome<f64> {
 }
 
 fn nonce(now: Timestamp) -> Outcome<f64> {
-    let nonces = Nonces::new(now);
+    let nonces = Nonces::default();
     let service_account = UserId(Uuid::from_u128(1));
     let mut count = 0_u64;
     best(500, || {

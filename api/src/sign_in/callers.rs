@@ -219,7 +219,7 @@ impl SignIn {
         // enrolled. Other services only follow the log, so they can't tell.
         let is_new = self.service == ServiceKind::Custody
             && !self.earlier_accounts.contains(&claimed.service_account);
-        if !is_new && self.nonces.is_too_old(claimed.created) {
+        if !is_new && self.replay_cutoff.is_too_old(claimed.created, now, self.clock.monotonic()) {
             return Err(ApiError::Unavailable(
                 "the server has just started, and can't rule out that this request is a replay: sign it again in ten seconds"
                     .to_owned(),
@@ -229,6 +229,9 @@ impl SignIn {
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
             self.record(Kind::InvalidSignature, Some(service_account.id), from);
             return Err(ApiError::RequestSignature(SignatureError::NonceReused));
+        }
+        if let Some(write) = self.replay_cutoff.advance(claimed.created) {
+            tokio::spawn(write);
         }
         let used = CredentialUse { at: now, address: from };
         self.events.record_use(service_account.id.to_string(), used);

@@ -4,6 +4,7 @@
 
 mod callers;
 mod ceremony;
+mod clock;
 mod enrollment;
 mod entry;
 mod governance_view;
@@ -19,6 +20,7 @@ mod step_up;
 
 pub use callers::PresentedToken;
 pub use ceremony::{NewPasskeyQuestion, PasskeyQuestion};
+pub use clock::Clock;
 pub use enrollment::Enrolled;
 pub use governance_view::GovernanceView;
 pub use monitor::AuthenticationMonitor;
@@ -43,8 +45,8 @@ use strongroom_service::state::{ServerState, StateError};
 
 use self::provider::Provider;
 use crate::access::{
-    ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces, Session,
-    Users,
+    ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces,
+    ReplayCutoff, Session, Users,
 };
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::ApiError};
 
@@ -61,9 +63,6 @@ pub enum SignInError {
     #[error(transparent)]
     Sso(#[from] ProviderError),
 }
-
-/// The source of the current time, which tests replace.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// The dependencies of [`SignIn`], other than its configuration.
 pub struct SignInParts {
@@ -92,6 +91,7 @@ pub struct SignIn {
     tokens: ApiTokens,
     events: AuthenticationLog,
     nonces: Arc<Nonces>,
+    replay_cutoff: Arc<ReplayCutoff>,
     /// The service accounts that were enrolled when this process started.
     earlier_accounts: Arc<[UserId]>,
     /// The HMAC key for the pseudonyms of user names, from which decoy passkeys are also derived.
@@ -137,17 +137,20 @@ impl SignIn {
         // The state counts as new until the secret for names is created below, so this step is
         // repeated after a crash.
         if has_served && state.is_new().await? {
-            enrollment::end_invitations(&users, &governance, clock()).await?;
+            enrollment::end_invitations(&users, &governance, clock.now()).await?;
         }
+        let replay_cutoff =
+            ReplayCutoff::open(state.clone(), clock.now(), clock.monotonic()).await?;
         Ok(Self {
             service,
             site: Arc::new(site),
             earlier_accounts: governance.service_accounts().into(),
             governance,
-            nonces: Arc::new(Nonces::new(clock())),
+            nonces: Arc::default(),
+            replay_cutoff: Arc::new(replay_cutoff),
             names_secret: Arc::new(state.secret("names").await?),
             users,
-            events: AuthenticationLog::open(state.clone(), clock()).await?,
+            events: AuthenticationLog::open(state.clone(), clock.now()).await?,
             tokens: ApiTokens(state),
             nobodys_key: passkey::nobodys_key(),
             sealer,
@@ -194,7 +197,7 @@ impl SignIn {
 
     /// Returns the current time of the configured [`Clock`].
     pub fn now(&self) -> Timestamp {
-        (self.clock)()
+        self.clock.now()
     }
 
     /// Returns the log of sign-ins and rejected credentials.

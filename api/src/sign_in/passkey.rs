@@ -240,7 +240,9 @@ mod tests {
             sealer,
             state,
             governance: GovernanceView::new(|see| see(&State::default())),
-            clock: Arc::new(|| Timestamp::from_micros(1_795_367_880_000_000)),
+            clock: crate::sign_in::Clock::simulated(|| {
+                Timestamp::from_micros(1_795_367_880_000_000)
+            }),
             has_served: false,
         };
         let listens = "127.0.0.1:3008".parse().unwrap();

@@ -10,7 +10,7 @@ use strongroom_api::{
     connections::Serving,
     failure::ApiError,
     rest::{AccessLog, Problem, ServerAddress, Shared, operations, system},
-    sign_in::{CopiedPasskeys, GovernanceView, SignIn, SignInParts},
+    sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
     Bus, ChainNodes, LogClock,
@@ -210,7 +210,7 @@ async fn open_sign_in(
         state: state.clone(),
         sealer,
         governance: GovernanceView::new(move |look| bus.read(look)),
-        clock: Arc::new(clock::now),
+        clock: Clock::system(),
         has_served,
     };
     let sign_in = SignIn::open(&config.sign_in, address, parts).await?;

@@ -156,7 +156,7 @@ impl Server {
             let directory = DataDirectory::open(&config.data)?;
             directory.check_room()?;
             let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
-            Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now)).await
+            Self::open_with_clock(config, Arc::new(sealer), Clock::system()).await
         })
     }
 

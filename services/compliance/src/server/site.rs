@@ -9,11 +9,11 @@ use strongroom_api::{
     config::{Limits, SignInConfig, SsoConfig},
     connections::Serving,
     rest::{AccessLog, RateLimits, SignInState},
-    sign_in::{GovernanceView, SignIn, SignInParts},
+    sign_in::{Clock, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_secrets::{IfExists, Sealer, Secret, write_durably};
-use strongroom_service::{clock, state::ServerState};
+use strongroom_service::state::ServerState;
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{Config, failed};
@@ -72,7 +72,7 @@ pub(super) async fn open(
         state,
         sealer,
         governance: GovernanceView::new(move |see| log.read(see)),
-        clock: Arc::new(clock::now),
+        clock: Clock::system(),
         // If the accounts are lost, so is the list of used invitations, and `SignIn` then
         // invalidates all invitations.
         has_served: served_mark.try_exists()?,

@@ -15,7 +15,7 @@ use std::{
 use strongroom_api::{
     config::{Limits, SignInConfig},
     rest::{RateLimits, SignInState},
-    sign_in::{GovernanceView, SignIn, SignInParts},
+    sign_in::{Clock, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_chains_testkit::{
     Steps as _,
@@ -93,7 +93,7 @@ async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
         state,
         sealer,
         governance: GovernanceView::new(move |see| log.read(see)),
-        clock: Arc::new(time),
+        clock: Clock::simulated(time),
         has_served: false,
     };
     let config = SignInConfig::default();

@@ -30,7 +30,7 @@ use std::{
 use anyhow::Result;
 use ed25519_dalek::SigningKey;
 use serde_json::Value;
-use strongroom_api::config::Config;
+use strongroom_api::{config::Config, sign_in::Clock};
 use strongroom_domain::Timestamp;
 use strongroom_server::Server;
 use tempfile::TempDir;
@@ -143,7 +143,7 @@ impl ServerHome {
             let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
             Timestamp::from(SystemTime::now() - late)
         };
-        let server = Running::start_at(&self.configured(more), Arc::new(clock)).await;
+        let server = Running::start_at(&self.configured(more), Clock::simulated(clock)).await;
         late_s.store(0, Ordering::Relaxed);
         server
     }
@@ -153,7 +153,7 @@ impl ServerHome {
         match Config::read(&self.configured(more)) {
             Ok(config) => {
                 let sealer = Arc::clone(&self.sealer);
-                let clock = Arc::new(strongroom_service::clock::now);
+                let clock = Clock::system();
                 Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
             }
             Err(error) => error.to_string(),

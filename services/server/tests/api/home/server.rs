@@ -69,7 +69,7 @@ impl ApiResponse {
 
 impl Running {
     pub(crate) async fn start(config: &Path) -> Self {
-        Self::start_at(config, Arc::new(strongroom_service::clock::now)).await
+        Self::start_at(config, Clock::system()).await
     }
 
     /// Starts a server with a custom clock for sessions, codes and signed requests.

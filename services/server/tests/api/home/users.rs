@@ -50,7 +50,7 @@ impl TestClock {
 
     pub(crate) fn clock(&self) -> Clock {
         let clock = self.clone();
-        Arc::new(move || clock.now())
+        Clock::simulated(move || clock.now())
     }
 }
 

@@ -17,6 +17,8 @@ use webauthn_rs::prelude::Passkey;
 /// How stale a session's stored time of last use may be, in seconds. This avoids a disk write on
 /// every request.
 const MAX_SEEN_AT_DELAY_S: u64 = 60;
+/// How far in the future that time may be, in seconds, as after a failover to another host.
+const MAX_CLOCK_SKEW_S: u64 = 60;
 
 /// One user's credentials and sessions.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -122,7 +124,8 @@ impl Credentials {
     /// Marks a passkey assertion as used until it expires at `until`. Returns `false` if it was
     /// already used.
     pub fn accept_proof(&mut self, id: Uuid, until: Timestamp, now: Timestamp) -> bool {
-        self.proofs.retain(|_, until| *until > now);
+        // Kept for longer, because setting the clock back makes an expired assertion valid again.
+        self.proofs.retain(|_, until| until.plus_seconds(MAX_S) > now);
         self.proofs.insert(id, until).is_none()
     }
 
@@ -261,6 +264,10 @@ impl Method {
 
 impl Session {
     pub(super) fn is_over(&self, now: Timestamp) -> bool {
-        now >= self.seen_at.plus_seconds(IDLE_S) || now >= self.began_at.plus_seconds(MAX_S)
+        // Setting the clock back would otherwise extend the session and its step-up.
+        let is_from_future = self.seen_at > now.plus_seconds(MAX_CLOCK_SKEW_S);
+        is_from_future
+            || now >= self.seen_at.plus_seconds(IDLE_S)
+            || now >= self.began_at.plus_seconds(MAX_S)
     }
 }

@@ -59,6 +59,20 @@ async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
     assert!(users.session(USER, &unused, idle).await.unwrap().is_none());
 }
 
+#[test]
+fn setting_the_clock_back_extends_no_session_and_revives_no_assertion() {
+    let mut credentials = Credentials::default();
+    let (from, ahead) = ("192.0.2.1".parse().unwrap(), NOW.plus_seconds(3_600));
+    let secret = credentials.begin_session(USER, Method::Passkey, None, None, from, ahead).secret;
+    assert!(credentials.session(&secret, NOW).is_none());
+    for (id, now, is_new) in [(1, NOW, true), (2, ahead, true), (1, NOW, false)] {
+        assert_eq!(
+            credentials.accept_proof(Uuid::from_u128(id), now.plus_seconds(300), now),
+            is_new
+        );
+    }
+}
+
 #[tokio::test]
 async fn no_concurrent_change_is_lost() {
     let directory = tempfile::tempdir().unwrap();

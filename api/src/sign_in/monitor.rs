@@ -9,7 +9,6 @@ use std::{
 
 use strongroom_commands::worker::{self, Job, Next, StateReason, StepError, Wakeup};
 use strongroom_domain::{Date, Stream, governance::Role};
-use strongroom_service::clock;
 use tokio::time::Instant;
 
 use super::SignIn;
@@ -24,13 +23,18 @@ const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// The job that looks after the authentication log of a [`SignIn`].
 pub struct AuthenticationMonitor {
     sign_in: Arc<SignIn>,
+    worker: worker::WorkerHandle,
     pruned_on: Mutex<Option<Date>>,
 }
 
 impl AuthenticationMonitor {
     /// Starts the job, and with it the recording of authentication events.
     pub fn start(sign_in: &Arc<SignIn>, worker: &mut worker::Worker) {
-        let job = Self { sign_in: Arc::clone(sign_in), pruned_on: Mutex::default() };
+        let job = Self {
+            sign_in: Arc::clone(sign_in),
+            worker: worker.handle(),
+            pruned_on: Mutex::default(),
+        };
         sign_in.events.start(worker.start(job));
     }
 
@@ -48,7 +52,7 @@ impl AuthenticationMonitor {
             }
             *stored_at = Some(Instant::now());
         }
-        let next = worker::after(clock::now(), STORE_INTERVAL);
+        let next = worker::after(self.worker.now(), STORE_INTERVAL);
         Ok(Next::Wait(StateReason::new(worker::reasons::awaiting_next_run()).until(next)))
     }
 

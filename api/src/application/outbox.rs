@@ -183,6 +183,8 @@ impl OutboxWriter {
         progress: &mut Progress,
     ) -> Result<(), StepError> {
         let now = self.bus.now();
+        // The clock may have been set back.
+        progress.next = progress.next.min(after(now, INTERVAL));
         if now < progress.next {
             return Ok(());
         }

@@ -18,6 +18,7 @@ use reqwest::{Client, StatusCode, header::RETRY_AFTER};
 use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
 use strongroom_worker::{Job, Next, StateReason, StepError, WorkerHandle, after};
+use tokio::time::Instant;
 
 use super::{Endpoint, Message, Outbox, OutboxError, Webhooks, reasons};
 
@@ -70,13 +71,27 @@ impl Deliveries {
     }
 }
 
+/// A message's `next_at` with its equivalent on the monotonic clock, so that setting the wall clock
+/// back doesn't delay the retry.
+#[derive(Default)]
+pub(crate) struct RetryTimer(Option<(u64, Instant)>);
+
+impl RetryTimer {
+    fn time_left(&mut self, next_at: u64, now: Timestamp) -> Duration {
+        let left = Duration::from_micros(next_at.saturating_sub(now.micros())).min(MAX_PAUSE);
+        self.0 = self.0.filter(|(known, _)| *known == next_at);
+        let (_, due) = self.0.get_or_insert_with(|| (next_at, Instant::now() + left));
+        left.min(due.saturating_duration_since(Instant::now()))
+    }
+}
+
 impl Job for Deliveries {
     const NAME: &'static str = "webhooks";
     const CONCURRENCY: usize = 8;
     /// Longer than the maximum request timeout of an [`Endpoint`].
     const STEP_TIMEOUT: Duration = Duration::from_mins(3);
     type Item = Queue;
-    type Scratch = ();
+    type Scratch = RetryTimer;
 
     fn items(&self) -> Vec<Queue> {
         let queues = self.webhooks.outbox().queues();
@@ -88,7 +103,7 @@ impl Job for Deliveries {
         queue.webhook.clone()
     }
 
-    async fn step(&self, queue: &Queue, (): &mut ()) -> Result<Next, StepError> {
+    async fn step(&self, queue: &Queue, timer: &mut RetryTimer) -> Result<Next, StepError> {
         // The messages of an endpoint that is disabled, or gone from the configuration, stay in the
         // outbox.
         let (Some(endpoint), Some(message)) =
@@ -107,8 +122,9 @@ impl Job for Deliveries {
             let wait = StateReason::new(reasons::awaiting_delivery_position());
             return Ok(Next::Wait(wait.until(after(started, Duration::from_secs(1)))));
         }
-        if message.next_at > started.micros() {
-            return Ok(Next::Wait(retry(queue, &message)));
+        let left = timer.time_left(message.next_at, started);
+        if !left.is_zero() {
+            return Ok(Next::Wait(retry(queue, &message).until(after(started, left))));
         }
         let response = send(client, &endpoint, &message).await;
         let responds = response.as_ref().err().is_none_or(|failure| failure.responds);
@@ -156,7 +172,6 @@ fn retry(queue: &Queue, message: &Message) -> StateReason {
     let last = message.last.as_deref().unwrap_or("no response");
     let wait =
         StateReason::new(reasons::webhook_delivery_failed(&queue.webhook).with_diagnostic(last));
-    let wait = wait.until(Timestamp::from_micros(message.next_at));
     if message.attempts < ALERT_AFTER {
         return wait;
     }
@@ -225,4 +240,19 @@ fn pause(first: Duration, attempts: u32, retry_after_s: Option<u64>) -> Duration
     // Even 1 ms reaches the maximum within 32 attempts.
     let pause = backoff.with_jitter().without_max_times().build().nth(attempts.min(32) as usize);
     pause.unwrap_or(MAX_PAUSE).max(Duration::from_secs(retry_after_s.unwrap_or(0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retry_is_due_although_the_clock_was_set_back() {
+        let ahead = Timestamp::EPOCH.plus_seconds(3_600);
+        let next_at = ahead.plus_seconds(5).micros();
+        let mut timer = RetryTimer::default();
+        assert!(!timer.time_left(next_at, ahead).is_zero());
+        tokio::time::advance(Duration::from_secs(5)).await;
+        assert!(timer.time_left(next_at, Timestamp::EPOCH).is_zero());
+    }
 }

@@ -248,6 +248,8 @@ pub struct Waiting {
     pub is_error: bool,
     /// The dependency that is unavailable.
     unavailable: Option<String>,
+    /// `since` on the monotonic clock.
+    began: Instant,
 }
 
 impl Waiting {
@@ -421,13 +423,12 @@ impl WorkerHandle {
 
     /// Returns the open alerts. Items that wait for the same unavailable dependency share one.
     pub fn alerts(&self) -> BTreeMap<Subject, OpenAlert> {
-        let now = self.0.log.now();
         let mut alerts: BTreeMap<_, OpenAlert> = BTreeMap::new();
         for ((job, item), waiting) in self.all_waiting() {
-            let Waiting { reason, since, alert, unavailable, .. } = waiting;
+            let Waiting { reason, since, alert, unavailable, began, .. } = waiting;
             let (item_or_cause, alert, reason) = match (alert, unavailable) {
                 (Some(alert), _) => (alert.shared.clone().unwrap_or(item), alert, reason),
-                (None, Some(dependency)) if between(since, now) >= UNAVAILABLE_ALERT_AFTER => {
+                (None, Some(dependency)) if began.elapsed() >= UNAVAILABLE_ALERT_AFTER => {
                     let alert = Alert { role: Role::Administrator, shared: None };
                     (dependency, alert, reasons::prolonged_outage(reason))
                 }
@@ -470,7 +471,8 @@ impl StateReason {
         Self { reason, until: None, alert: None, alert_delay: Duration::ZERO, height: None }
     }
 
-    /// Schedules the next step for `time`, unless the item is woken earlier.
+    /// Schedules the next step for `time`, unless the item is woken earlier. Setting the clock back
+    /// doesn't prolong the wait, so the step must check a deadline itself.
     #[must_use]
     pub fn until(self, time: Timestamp) -> Self {
         Self { until: Some(time), ..self }
@@ -628,8 +630,11 @@ struct Scheduled {
     scratch: Scratch,
     /// `None` while a step runs.
     due: Option<Instant>,
-    /// The wait's deadline on the system clock, which may be adjusted in the meantime.
-    until: Option<Timestamp>,
+    /// The wait's deadline on the log's clock, and its length from `last_step` on the monotonic one.
+    /// The first to pass ends it, so that no clock step delays an item.
+    until: Option<(Timestamp, Duration)>,
+    /// The log's time when the last step was started.
+    started_at: Timestamp,
     /// The item was woken during its step, so the step may have read stale state.
     woken: bool,
     last_step: Instant,
@@ -668,6 +673,7 @@ impl Schedule {
                     scratch: None,
                     due: Some(now),
                     until: None,
+                    started_at: Timestamp::EPOCH,
                     woken: false,
                     last_step: now,
                     failures: 0,
@@ -698,16 +704,19 @@ impl Schedule {
         self.due.first().map_or_else(|| Instant::now() + RESCAN_INTERVAL, |(due, _)| *due)
     }
 
-    /// Takes the next due item. An item whose deadline hasn't passed on the system clock is
-    /// rescheduled instead.
+    /// Takes the next due item. An item whose deadline hasn't passed is rescheduled instead.
     fn take_due(&mut self, log: &dyn Log) -> Option<(Item, Scratch)> {
         loop {
             let now = Instant::now();
             let (_, item) = self.due.first().filter(|(due, _)| *due <= now)?.clone();
             self.due.pop_first();
             let scheduled = self.items.get_mut(&item)?;
-            let left = scheduled.until.map(|until| between(log.now(), until)).unwrap_or_default();
+            let time = log.now();
+            let left = scheduled.until.map_or(Duration::ZERO, |(until, length)| {
+                between(time, until).min(length.saturating_sub(scheduled.last_step.elapsed()))
+            });
             if left.is_zero() {
+                scheduled.started_at = time;
                 scheduled.due = None;
                 return Some((item, scheduled.scratch.take()));
             }
@@ -747,8 +756,10 @@ impl Schedule {
             Ok(Next::Continue | Next::Done) => (Duration::ZERO, None),
             Ok(Next::Wait(wait)) if woken => (MIN_DELAY, Some(wait)),
             Ok(Next::Wait(wait)) => {
-                scheduled.until = wait.until;
-                let left = wait.until.map(|until| between(shared.log.now(), until));
+                // The clock may have been set back after the step computed its deadline.
+                let now = shared.log.now().max(scheduled.started_at);
+                let left = wait.until.map(|until| between(now, until));
+                scheduled.until = wait.until.zip(left);
                 let delay = left.unwrap_or(RESCAN_INTERVAL).clamp(MIN_DELAY, RESCAN_INTERVAL);
                 (delay, Some(wait))
             }
@@ -767,8 +778,8 @@ impl Schedule {
             (scratch, Some(due), Instant::now());
         self.due.insert((due, item.clone()));
         let waiting = wait.map(|StateReason { reason, alert, height, .. }| {
-            let since = shared.log.now();
-            Waiting { reason, since, alert, height, checked_at: started, is_error, unavailable }
+            let (since, began, checked_at) = (shared.log.now(), Instant::now(), started);
+            Waiting { reason, since, alert, height, checked_at, is_error, unavailable, began }
         });
         shared.set_waiting(job.name(), &item.to_string(), waiting);
     }
@@ -797,7 +808,9 @@ impl Shared {
         } else if is_new {
             tracing::debug!(job, item, code, reason = renderer.message(reason), "waiting");
         }
-        waiting.since = same.map_or(waiting.since, |before| before.since);
+        if let Some(before) = same {
+            (waiting.since, waiting.began) = (before.since, before.began);
+        }
         waits.insert((job, item.to_owned()), waiting);
         // Rendering reads the log's state, whose readers may in turn take this lock.
         drop(waits);

@@ -2,7 +2,10 @@
 //! take no time.
 
 use super::*;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::{
+    cell::Cell,
+    sync::atomic::{AtomicU32, Ordering},
+};
 
 mod waits {
     strongroom_domain::define_reasons! {
@@ -14,10 +17,11 @@ mod waits {
 }
 
 thread_local!(static START: Instant = Instant::now());
+thread_local!(static AHEAD_S: Cell<u64> = const { Cell::new(0) });
 
 fn clock() -> Timestamp {
     let micros = START.with(Instant::elapsed).as_micros();
-    Timestamp::from_micros(u64::try_from(micros).unwrap())
+    Timestamp::from_micros(u64::try_from(micros).unwrap()).plus_seconds(AHEAD_S.get())
 }
 
 /// A log in which nothing happens.
@@ -155,6 +159,35 @@ async fn a_wait_ends_when_its_time_comes() {
     assert_eq!(steps.load(Ordering::Relaxed), 1);
     sleep(Duration::from_secs(2)).await;
     assert_eq!(steps.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn polling_continues_when_the_clock_is_set_back() {
+    AHEAD_S.set(7_200);
+    let (_worker, steps) = start(1, |_, step| {
+        let until = clock().plus_seconds(10);
+        // The second correction comes during a step.
+        if step == 2 {
+            AHEAD_S.set(0);
+        }
+        Ok(Next::Wait(StateReason::new(waits::signer()).until(until)))
+    });
+    sleep(Duration::from_secs(5)).await;
+    AHEAD_S.set(3_600);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(steps.load(Ordering::Relaxed), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_step_neither_opens_nor_delays_an_outage_alert() {
+    AHEAD_S.set(3_600);
+    let (worker, _) = start(1, |_, _| unavailable());
+    sleep(Duration::from_secs(1)).await;
+    AHEAD_S.set(7_200);
+    assert!(worker.handle().alerts().is_empty());
+    AHEAD_S.set(0);
+    sleep(UNAVAILABLE_ALERT_AFTER).await;
+    assert_eq!(worker.handle().alerts().len(), 1);
 }
 
 /// A wait whose alert opens after an hour.

@@ -86,8 +86,12 @@ impl<L: ObservedLog> Observer<L> {
             pause = pause
                 .min(self.settings.poll().saturating_mul(balances.comparisons.saturating_pow(2)));
         }
+        // A clock that was set back must not suspend the comparisons.
+        let now = self.custody.now();
+        balances.compared_at = balances.compared_at.min(now);
+        balances.gaps_noted_at = balances.gaps_noted_at.min(now);
         let due = after(balances.compared_at, pause);
-        if self.custody.now() < due {
+        if now < due {
             return Ok(Next::Wait(balances.wait(chain.network).until(due)));
         }
         let breadth = balances.slices.breadth(self.custody.now(), !claims.is_empty());
@@ -270,7 +274,9 @@ impl BalancesScratch {
     fn note_surpluses(&mut self, state: &State, result: &ScanResult, alert_at: Timestamp) {
         let tracked = result.notable_surpluses(state).filter_map(|location| {
             let new = (alert_at, result.surpluses.get(location)?.amount);
-            Some((location.clone(), self.surpluses.get(location).copied().unwrap_or(new)))
+            // The new time is the earlier one if the clock was set back.
+            let known = self.surpluses.get(location).filter(|(at, _)| *at <= alert_at);
+            Some((location.clone(), known.copied().unwrap_or(new)))
         });
         self.surpluses = tracked.collect();
     }

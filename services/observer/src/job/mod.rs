@@ -315,6 +315,9 @@ impl<L: ObservedLog> Observer<L> {
     /// claim in the log has changed.
     async fn sign(&self, scratch: &mut ObserverScratch) -> Result<Next, StepError> {
         let now = self.custody.now();
+        let after_pause = after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
+        // The clock may have been set back.
+        scratch.next_signature = scratch.next_signature.min(after_pause);
         if now >= scratch.next_signature {
             let contents: BTreeMap<_, _> = self.custody.read_state(|state| {
                 let mut unsigned = self.unsigned();
@@ -333,8 +336,7 @@ impl<L: ObservedLog> Observer<L> {
             if contents.len() == MAX_FACTS {
                 return Ok(Next::Continue);
             }
-            scratch.next_signature =
-                after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
+            scratch.next_signature = after_pause;
         }
         Ok(Next::Wait(
             StateReason::new(reasons::awaiting_next_attestation()).until(scratch.next_signature),

@@ -1,5 +1,5 @@
-//! The clock that timestamps log entries. It follows the server's clock, but never runs far ahead
-//! of all signers.
+//! The clock that timestamps log entries. It follows the server's clock, but never strays far
+//! from all signers, so the deadlines that jobs take from it survive a step of the server's clock.
 //!
 //! Signers refuse entries from the future, and the log's time never goes back. After a single entry
 //! with a wrong timestamp, they would sign nothing until that time arrives.
@@ -26,19 +26,21 @@ struct ClockParts {
     own: fn() -> Timestamp,
     /// The last time that each signer reported, and when the server received it.
     signers: Mutex<BTreeMap<SignerId, (Timestamp, Instant)>>,
+    /// The last reading of `own` that a signer agreed with, and when it was taken.
+    confirmed: Mutex<Option<(Timestamp, Instant)>>,
 }
 
 impl LogClock {
     /// Creates a clock that follows only `own`, the server's clock, until a signer reports its
     /// time.
     pub fn new(own: fn() -> Timestamp) -> Self {
-        Self(Arc::new(ClockParts { own, signers: Mutex::default() }))
+        Self(Arc::new(ClockParts { own, signers: Mutex::default(), confirmed: Mutex::default() }))
     }
 
     /// Returns the timestamp for a new entry. Only the most advanced signer clock caps it, so a
     /// signer that is behind holds nothing back.
     pub fn now(&self) -> Timestamp {
-        let ours = (self.0.own)();
+        let ours = (self.0.own)().max(self.floor().unwrap_or(Timestamp::EPOCH));
         let latest = self
             .signers()
             .values()
@@ -47,9 +49,23 @@ impl LogClock {
         latest.map_or(ours, |latest| ours.min(latest.plus_seconds(TOLERANCE_S)))
     }
 
+    /// Returns the time that applies if the server's clock is set back behind all signers. It never
+    /// exceeds what that clock would have shown, so a malicious signer can't postdate entries.
+    fn floor(&self) -> Option<Timestamp> {
+        let confirmed = (*self.confirmed())?;
+        let signers = self.signers();
+        let readings = signers.values().copied().chain([confirmed]);
+        let earliest = readings.map(|(time, taken_at)| current_time(time, taken_at)).min()?;
+        Some(Timestamp::from_micros(earliest.micros().saturating_sub(TOLERANCE_S * 1_000_000)))
+    }
+
     /// Records the time that a signer has just reported.
     pub(crate) fn hear(&self, signer: SignerId, now: Timestamp) {
         self.signers().insert(signer, (now, Instant::now()));
+        let ours = (self.0.own)();
+        if agree(now, ours) {
+            *self.confirmed() = Some((ours, Instant::now()));
+        }
     }
 
     /// Describes a signer's clock skew relative to this server. Returns `None` if the clocks agree,
@@ -82,6 +98,10 @@ impl LogClock {
         } else {
             reasons::server_clock_ahead(offset)
         })
+    }
+
+    fn confirmed(&self) -> MutexGuard<'_, Option<(Timestamp, Instant)>> {
+        self.0.confirmed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn signers(&self) -> MutexGuard<'_, BTreeMap<SignerId, (Timestamp, Instant)>> {
@@ -164,5 +184,18 @@ mod tests {
         let reason = reasons::server_clock_behind(Duration::from_secs(95));
         assert_eq!(clock.own_difference(A).unwrap(), reason);
         assert_eq!(clock.own_difference(third), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn time_goes_on_if_only_the_servers_clock_is_set_back() {
+        static SECONDS: AtomicU64 = AtomicU64::new(3_600);
+        let clock = LogClock::new(|| START.plus_seconds(SECONDS.load(Ordering::Relaxed)));
+        clock.hear(A, START.plus_seconds(3_600));
+        SECONDS.store(0, Ordering::Relaxed);
+        tokio::time::advance(Duration::from_secs(100)).await;
+        let expected = START.plus_seconds(3_700 - TOLERANCE_S);
+        assert_eq!(clock.now(), expected);
+        clock.hear(A, START.plus_seconds(1_000_000));
+        assert_eq!(clock.now(), expected, "a signer can't advance it");
     }
 }

@@ -99,7 +99,10 @@ impl SignerCopies {
         let mut last_message = None;
         loop {
             let reason = match self.status(peer).await {
-                Ok(SignerResponse::Status { signed_head, .. }) => {
+                Ok(SignerResponse::Status { signed_head, now, .. }) => {
+                    // A starting server gets here before its first write, so even that entry can't
+                    // be from the future.
+                    self.bus.clock().hear(signer, now);
                     return signed_head.map(|head| SignerClaim { signer, signed: head });
                 }
                 Ok(_) => reasons::response_unexpected(),

@@ -12,7 +12,7 @@ use strongroom_commands::checkpoints::{
     Checkpoints, Policy,
 };
 use strongroom_commands::proof::Proofs;
-use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
+use strongroom_commands::signers::{HeadSigner, SignerCopies, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands::{Bus, PortError};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
@@ -192,4 +192,16 @@ pub(crate) fn proven_epoch(bus: &Bus, key: KeyId) -> Option<u32> {
         PossessionStatus::Given { epoch } => Some(epoch),
         PossessionStatus::Awaited => None,
     })
+}
+
+#[test]
+fn a_server_that_starts_with_its_clock_ahead_dates_no_entry_in_the_future() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let cluster = SignerCluster::new(&log).await;
+        let bus = Bus::open(Arc::new(log.reopen()), || clock().plus_seconds(3_600)).await.unwrap();
+        let endpoints = cluster.signers.iter().map(RunningSigner::endpoint).collect();
+        SignerCopies::new(&bus, &server_key(), endpoints).claims().await;
+        assert!(bus.now() <= clock().plus_seconds(60));
+    });
 }

@@ -45,7 +45,9 @@ impl Job for Prices {
             let asset = quoted.asset;
             let at = quoted.at;
             let recorded = self.bus.read(|state| state.prices.get(asset).map(|price| price.at));
-            let latest = recorded.max(refused.get(&asset).map(|(at, _)| *at));
+            // A quote from the future must not hide those after its source's clock is corrected.
+            let refused_at = refused.get(&asset).map(|(at, _)| *at);
+            let latest = recorded.max(refused_at.filter(|at| *at <= self.bus.now()));
             if latest.is_some_and(|latest| at <= latest) {
                 continue;
             }

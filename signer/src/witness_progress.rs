@@ -35,6 +35,10 @@ impl WitnessProgress {
         for cosigner in cosigners {
             let at = if cosigner.at > latest_valid_time(now) { 0 } else { cosigner.at };
             let newest = self.newest.entry(cosigner.name.clone()).or_default();
+            // This signer's clock was ahead too when it recorded that one.
+            if newest.at > latest_valid_time(now) {
+                newest.at = 0;
+            }
             *newest = (*newest).max(Cosignature { size, at });
         }
     }
@@ -98,4 +102,19 @@ fn latest_valid_time(now: Timestamp) -> u64 {
 /// Converts to Unix seconds.
 const fn seconds(time: Timestamp) -> u64 {
     time.micros() / 1_000_000
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cosignature_counts_after_the_clocks_are_corrected() {
+        let mut progress = WitnessProgress::default();
+        for at in [7_200, 3_600] {
+            let now = Timestamp::EPOCH.plus_seconds(at);
+            progress.track(5, &[Cosigner { name: KeyName::new("a").unwrap(), at }], now);
+            progress.require_recent_witnesses(5, 1, now, 600).unwrap();
+        }
+    }
 }

@@ -16,6 +16,9 @@ use tokio::sync::watch;
 
 /// Older cosignatures are evicted, because no key accepts them under any governance configuration.
 const MAX_AGE: Duration = Duration::from_hours(1);
+/// A cosignature that is this many seconds older than its predecessor means that the witness's clock
+/// was set back. Signers tolerate as much skew.
+const CLOCK_STEP_S: u64 = 60;
 
 /// The newest and some earlier checkpoints that have enough cosignatures. Clones share one cache.
 #[derive(Clone, Debug)]
@@ -192,6 +195,14 @@ impl NewestCheckpoints {
             checkpoint.origin == next.origin && age.is_ok_and(|age| age < MAX_AGE)
         });
         let size = next.head.size;
+        // On an idle log, a cosignature from the future would hide all correct ones.
+        self.by_witness.retain(|name, latest| {
+            let is_corrected = |cosigner: &Cosigner| {
+                cosigner.name == *name
+                    && cosigner.at.saturating_add(CLOCK_STEP_S) < latest.cosigned_at
+            };
+            latest.checkpoint.head.size != size || !next.cosigners.iter().any(is_corrected)
+        });
         let is_news = |cosigner: &Cosigner| {
             self.by_witness
                 .get(&cosigner.name)
@@ -272,5 +283,14 @@ mod tests {
         assert_eq!(count(), 1);
         checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 30), ("b", 30)]));
         assert_eq!(count(), 3);
+    }
+
+    #[test]
+    fn a_witness_counts_again_once_its_clock_is_corrected() {
+        let checkpoint_cache = CheckpointCache::new(None);
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 3_610), ("b", 10)]));
+        checkpoint_cache.outdated(checkpoint_cache.last());
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 20), ("b", 20)]));
+        assert_eq!(checkpoint_cache.subscribe().borrow().cosigners(5, 0), 2);
     }
 }

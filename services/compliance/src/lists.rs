@@ -7,7 +7,7 @@ use std::{
     collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 use strongroom_domain::{
     Address, Reason, State, Stream, Timestamp,
@@ -97,9 +97,9 @@ impl Job for Lists {
         let alert_after_s = rules.max_age_s / 2;
         // The custody server raises an alert at half the maximum age, so update well before that.
         let due = read_at.map(|at| at.plus_seconds(READ_INTERVAL_S.min(rules.max_age_s / 3)));
-        let file_time =
-            fs::metadata(self.directory.join(source.list)).and_then(|file| file.modified());
-        let file_time = file_time.ok().map(Timestamp::from);
+        // Later than the last update, so that a redated file still counts as new.
+        let latest = read_at.map_or(now, |at| at.plus_seconds(1).max(now));
+        let file_time = modified_at(&self.directory.join(source.list), latest);
         let is_new =
             file_time.is_some_and(|file_time| read_at.is_none_or(|read_at| file_time > read_at));
         if let Some(due) = due.filter(|due| now < *due && !is_new) {
@@ -127,6 +127,19 @@ impl Job for Lists {
         let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alert_after_s));
         Ok(Next::Wait(if is_old { wait.alert(Role::Compliance) } else { wait }))
     }
+}
+
+/// Returns when a file was written, or `None` if it is missing. A file from the future is redated to
+/// `latest`. It would otherwise count as new at every step, and never be downloaded again.
+fn modified_at(path: &Path, latest: Timestamp) -> Option<Timestamp> {
+    let modified = Timestamp::from(fs::metadata(path).and_then(|file| file.modified()).ok()?);
+    if modified > latest {
+        let time = UNIX_EPOCH + Duration::from_micros(latest.micros());
+        if let Err(error) = fs::File::open(path).and_then(|file| file.set_modified(time)) {
+            tracing::warn!(path = %path.display(), %error, "can't redate a list from the future");
+        }
+    }
+    Some(modified.min(latest))
 }
 
 impl Lists {
@@ -272,5 +285,14 @@ mod tests {
                 .to_string()
                 .contains("no such list")
         );
+    }
+
+    #[test]
+    fn a_file_from_the_future_is_new_only_once() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let corrected = strongroom_domain::Timestamp::EPOCH.plus_seconds(1_000_000_000);
+        for now in [corrected, corrected.plus_seconds(60)] {
+            assert_eq!(super::modified_at(file.path(), now), Some(corrected));
+        }
     }
 }

@@ -150,7 +150,10 @@ impl PersonalDataJob {
     /// Rotates table keys and destroys old wrapping keys.
     async fn keys(&self, resume_after: &mut String) -> Result<Next, StepError> {
         let now = self.custody.now();
-        if self.store.run(move |store| store.private.renew(now)).await? {
+        // A clock that is far ahead would destroy the keys of all backups. Signers vouch for the log's
+        // time, which the seal of the access log advances at least daily.
+        let bounded = now.min(self.custody.read(|state| state.time).plus_seconds(DAY_S));
+        if self.store.run(move |store| store.private.renew(bounded)).await? {
             let after = std::mem::take(resume_after);
             match self.store.run(move |store| store.private.rewrap(&after)).await? {
                 Some(next) => *resume_after = next,
@@ -164,7 +167,7 @@ impl PersonalDataJob {
         let recorded_day =
             Date::from_timestamp(self.custody.read(|state| state.subjects.oldest_backup()));
         let destroyed =
-            self.store.run(move |store| store.private.destroy_old(tested, recorded_day, now));
+            self.store.run(move |store| store.private.destroy_old(tested, recorded_day, bounded));
         if let Some(day) = destroyed.await? {
             let oldest_backup = day.start();
             // Recorded afterwards, so that the log never claims that a readable backup is

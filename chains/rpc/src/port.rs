@@ -316,7 +316,9 @@ impl ScannedBlock {
     pub fn trace_failure(&self) -> Option<&NodeError> {
         match self.trace_gap.as_ref()? {
             TraceGap::Disabled | TraceGap::MissingMetadata => None,
-            TraceGap::Unsupported(error) | TraceGap::Failed(error) => Some(error),
+            TraceGap::Unsupported(error)
+            | TraceGap::Failed(error)
+            | TraceGap::MissingReceipt(error) => Some(error),
         }
     }
 }
@@ -332,6 +334,9 @@ pub enum TraceGap {
     Failed(NodeError),
     /// A Solana node has lost a transaction's metadata, so payments in any asset may be missing.
     MissingMetadata,
+    /// A Polygon node returned no receipt for a state-sync transaction, so payments in any asset may
+    /// be missing. A later attempt or another node may succeed.
+    MissingReceipt(NodeError),
 }
 
 /// A payment to one of our addresses.

@@ -14,9 +14,10 @@ strongroom_domain::define_reasons! {
          starting at block {lowest})",
         next "Connect a node that has them. Deposits in these blocks are delayed until then";
     blocks_untraced(network: Network, count: usize) =
-        "the {network} node failed to trace {count} recent blocks, which delays deposits from \
-         contracts",
-        next "Use a node that can trace them, or set `traces = false` under [[nodes]]";
+        "the {network} node lacks traces or state-sync receipts for {count} recent blocks, which \
+         delays deposits from contracts",
+        next "Use a node that has them. If only traces are missing, you can instead set \
+              `traces = false` under [[nodes]]";
     node_cannot_trace(network: Network) =
         "the {network} node doesn't support traces, which delays deposits from contracts",
         next "Enable the node's tracing API, or set `traces = false` under [[nodes]]";

@@ -75,7 +75,7 @@ async fn inflow(
     let block = node.block(height, tokens, &mut is_ours).await?;
     let complete = block.filter(|block| match block.trace_gap {
         None => true,
-        Some(TraceGap::MissingMetadata) => false,
+        Some(TraceGap::MissingMetadata | TraceGap::MissingReceipt(_)) => false,
         Some(TraceGap::Disabled | TraceGap::Unsupported(_) | TraceGap::Failed(_)) => {
             !deposit.asset.is_native()
         }

@@ -15,6 +15,9 @@ use crate::error::ResponseError;
 use crate::hash::Hash;
 use crate::moved::units;
 
+/// The sender and recipient of Polygon's state-sync transactions, which nodes list but may not trace.
+pub(super) const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
+
 /// A block of the best chain.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,6 +40,12 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
+    /// Whether this is one of Polygon's state-sync transactions, which mint bridged tokens. A third
+    /// party can't imitate one, because the zero address has no key.
+    pub(super) fn is_state_sync(&self) -> bool {
+        self.from == ZERO_ADDRESS && self.to.as_deref() == Some(ZERO_ADDRESS)
+    }
+
     /// Returns the wei that the transaction moves if it succeeds, saturating at 2^128 - 1.
     pub(super) fn value(&self) -> Result<u128, ResponseError> {
         let value = self.value.strip_prefix("0x").and_then(units);

@@ -121,7 +121,9 @@ impl EthereumNode {
         at: &BlockRef,
         tokens: &Tokens,
     ) -> Result<Option<AssetAmounts>, NodeError> {
-        let block = self.full_block(at.height).await?.ok_or_else(|| self.chain_changed())?;
+        let mut block = self.full_block(at.height).await?.ok_or_else(|| self.chain_changed())?;
+        // They take no tokens, and the call must not wait for a receipt that may never come.
+        self.remove_unreadable_state_syncs(&mut block, &mut BTreeMap::new()).await;
         let block_flows = self.flows(&block, caller, tokens).await?;
         let mut call_flows = Flows::new();
         let outcome = self.outcome(id, &block, &mut BTreeMap::new()).await?;

@@ -3,7 +3,7 @@
 
 use super::{
     BY_NUMBER, EthereumNode,
-    block::{Block, Outcome, Transaction, address},
+    block::{Block, Outcome, Transaction, ZERO_ADDRESS, address},
     token,
     trace::BlockTransfers,
 };
@@ -13,11 +13,9 @@ use crate::{
     error::ResponseError,
     funding::FundingGraph,
 };
+use std::collections::BTreeMap;
 use strongroom_chains::Payment;
-use strongroom_domain::{Address, Amount, BlockHash, Tokens, deposit::BlockRef};
-
-/// The sender and recipient of Polygon's state sync transactions, which nodes list but may not trace.
-const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
+use strongroom_domain::{Address, Amount, BlockHash, Tokens, Txid, deposit::BlockRef};
 
 /// A transaction whose receipt shows success.
 struct SuccessfulTransaction {
@@ -57,14 +55,21 @@ impl SuccessfulTransaction {
 impl EthereumNode {
     /// Fetches the block at `height` and extracts its payments to our addresses. Returns `None` if
     /// the block or one of its receipts is missing, because the node is behind or a reorg occurred.
+    /// A missing state-sync receipt is only a [`TraceGap::MissingReceipt`].
     pub(super) async fn incoming_payments(
         &self,
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
-        let Some(block) = self.full_block(height).await? else { return Ok(None) };
-        let Some(transactions) = self.successful_transactions(&block).await? else {
+        let Some(mut block) = self.full_block(height).await? else { return Ok(None) };
+        let mut outcomes = if block.transactions.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.outcomes(height).await?
+        };
+        let receipt_gap = self.remove_unreadable_state_syncs(&mut block, &mut outcomes).await;
+        let Some(transactions) = self.successful_transactions(&block, outcomes).await? else {
             return Ok(None);
         };
         let (mut transfers, trace_gap) =
@@ -74,24 +79,53 @@ impl EthereumNode {
             let transfers = transfers.remove(transaction.outcome.id()).unwrap_or_default();
             transaction.add_payments(&mut payments, transfers);
         }
-        self.add_unlogged_tokens(&block, &mut payments).await?;
+        // Without all receipts, bridged tokens would look unlogged, and a retry would credit them again.
+        if receipt_gap.is_none() {
+            self.add_unlogged_tokens(&block, &mut payments).await?;
+        }
+        let trace_gap = receipt_gap.or(trace_gap);
         let previous = (height > 0).then_some(block.parent_hash.0);
         let scanned = payments.into_block(BlockRef { height, hash: block.hash.0 }, previous);
         Ok(Some(ScannedBlock { trace_gap, ..scanned }))
+    }
+
+    /// Adds the receipts of state-sync transactions to `outcomes`, and removes the transactions that
+    /// have none from `block`. For these, some nodes always return `null`, an error or a wrong receipt.
+    pub(super) async fn remove_unreadable_state_syncs(
+        &self,
+        block: &mut Block,
+        outcomes: &mut BTreeMap<Txid, Outcome>,
+    ) -> Option<TraceGap> {
+        let ids: Vec<_> = block
+            .transactions
+            .iter()
+            .filter(|each| each.is_state_sync())
+            .map(|each| each.hash.0.clone())
+            .collect();
+        let mut gap = None;
+        for id in ids {
+            let missing = || self.rpc.unavailable(format!("it lacks the state-sync receipt {id}"));
+            let outcome = self.outcome(&id, block, outcomes).await;
+            match outcome.and_then(|outcome| outcome.ok_or_else(missing)) {
+                Ok(outcome) => drop(outcomes.insert(id, outcome)),
+                Err(error) => {
+                    block.transactions.retain(|each| each.hash.0 != id);
+                    gap = Some(TraceGap::MissingReceipt(error));
+                }
+            }
+        }
+        gap
     }
 
     /// Fetches all receipts, because any transaction can pay us. `None` if one is missing.
     async fn successful_transactions(
         &self,
         block: &Block,
+        mut outcomes: BTreeMap<Txid, Outcome>,
     ) -> Result<Option<Vec<SuccessfulTransaction>>, NodeError> {
         let mut successful = Vec::new();
-        if block.transactions.is_empty() {
-            return Ok(Some(successful));
-        }
         let malformed = |reason: ResponseError| self.rpc.malformed(BY_NUMBER, &reason);
         let parse = |text: &str| address(self.chain.network, text).map_err(malformed);
-        let mut outcomes = self.outcomes(block.number.0).await?;
         for transaction @ Transaction { hash, from, to, .. } in &block.transactions {
             let wei = transaction.value().map_err(malformed)?;
             // No account holds 2^128 wei, so a transaction whose value saturated must have failed.

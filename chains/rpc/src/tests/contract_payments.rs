@@ -185,6 +185,7 @@ async fn a_missing_trace_is_reported_and_changes_no_other_deposit() {
             TraceGap::Unsupported(_) => "unsupported",
             TraceGap::Failed(_) => "failed",
             TraceGap::MissingMetadata => "missing metadata",
+            TraceGap::MissingReceipt(_) => "missing receipt",
         };
         assert_eq!((gap, &block.arrivals[..]), (expected, &complete.arrivals[..2]), "{traces:?}");
     }
@@ -280,4 +281,31 @@ async fn a_forwarded_starknet_payment_names_its_payer() {
     let [payer, forwarder, ours] = [1, 2, 3].map(|byte| starknet::encode(&[byte; 32]).unwrap());
     let responses = vec![("starknet_chainId", json!("0x534e5f4d41494e")), ("WithReceipts", block)];
     assert_deposit(Network::STARKNET, responses, ours, [payer, forwarder]).await;
+}
+
+#[tokio::test]
+async fn a_missing_state_sync_receipt_delays_only_its_own_deposits() {
+    let (_, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
+    let error = json!({ "code": -32_000, "message": "block has less receipts than expected" });
+    // The sender and receipt of a token deposit, the amounts found, and whether the block is retried.
+    for (sender, receipt, expected) in [
+        (0, Value::Null, Some((vec![5], true))),
+        (0, error, Some((vec![5], true))),
+        (0, evm_receipt(9), Some((vec![5], true))),
+        (0, evm_receipt(3), Some((vec![5, 7], false))),
+        (0x666, Value::Null, None),
+    ] {
+        let mut block = evm_block();
+        block["transactions"][2]["from"] = json!(account(sender));
+        block["transactions"][2]["to"] = json!(account(0));
+        let mut responses = evm_node(block, json!([evm_receipt(2)]), json!([]));
+        responses.push(("eth_getTransactionReceipt", receipt));
+        let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
+        let mut is_ours = |address: &Address| address.as_str() == account(OURS);
+        let found = node.block(5, &tokens, &mut is_ours).await.unwrap().map(|block| {
+            let amounts: Vec<_> = block.arrivals.iter().map(|paid| paid.amount.units()).collect();
+            (amounts, block.trace_failure().is_some())
+        });
+        assert_eq!(found, expected);
+    }
 }

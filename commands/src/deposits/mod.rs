@@ -36,7 +36,7 @@ use self::{
     block_history::BlockHistory,
     recent::{RecentDeposits, finalized_after, seen_on_chain},
     reorgs::VerifiedBlocks,
-    skipped::{MAX_SKIPPED, Skipped},
+    skipped::Skipped,
 };
 use crate::{
     Bus, ChainNodes, CommandError, Request, ScanStatus,
@@ -518,7 +518,7 @@ impl Reader<'_> {
 
     /// Skips a block that the node can't serve after several attempts, so that one bad block
     /// doesn't hold up the deposits in all later ones. Returns `error` if there were too few
-    /// attempts, or if too many blocks are already skipped.
+    /// attempts. They take long enough that the list of skipped blocks needs no limit.
     async fn skip(
         &self,
         scratch: &mut ChainScratch,
@@ -526,7 +526,7 @@ impl Reader<'_> {
         error: StepError,
     ) -> Result<(), StepError> {
         scratch.failures = scratch.failures.saturating_add(1);
-        if scratch.failures < MAX_FAILURES || scratch.skipped.unreadable().len() >= MAX_SKIPPED {
+        if scratch.failures < MAX_FAILURES {
             return Err(error);
         }
         let hash = self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)?;

@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_domain::Timestamp;
 
-/// The maximum number of unreadable blocks. With more, the server waits until the node is repaired.
-pub(super) const MAX_SKIPPED: usize = 100;
 /// The maximum number of untraced blocks. Older ones are left to reconciliation.
 pub(super) const MAX_UNTRACED: usize = 1_000;
 /// How often a block is retried.

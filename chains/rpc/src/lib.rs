@@ -47,6 +47,7 @@ mod empty_account;
 mod endpoint;
 mod error;
 pub mod ethereum;
+mod expiry;
 mod funding;
 mod hash;
 mod issuer_freeze;

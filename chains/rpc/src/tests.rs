@@ -9,6 +9,7 @@ mod balances;
 mod contract_payments;
 mod destinations;
 mod estimates;
+mod expiry;
 mod failures;
 mod issuer_freezes;
 mod rejections;

@@ -80,7 +80,7 @@ impl Transaction {
     }
 
     /// Parses one of our signed transactions. The signatures are returned in the order of `keys`.
-    pub(super) fn parse_signed(bytes: &[u8]) -> Result<(Self, Vec<[u8; 64]>), TransactionError> {
+    pub fn parse_signed(bytes: &[u8]) -> Result<(Self, Vec<[u8; 64]>), TransactionError> {
         if bytes.len() > MAX_BYTES {
             return Err(bad(format!("{} bytes exceed the maximum transaction size", bytes.len())));
         }
@@ -187,7 +187,8 @@ impl Input {
         Some(Self { transaction, index: outpoint.vout })
     }
 
-    pub(super) fn outpoint(&self) -> OutPoint {
+    /// Returns the outpoint as it appears in the event log.
+    pub fn outpoint(&self) -> OutPoint {
         OutPoint { txid: hex::encode(self.transaction).into(), vout: self.index }
     }
 }

@@ -199,6 +199,7 @@ const methods = {
   // A real validator's methods.
   getGenesisHash: () => GENESIS,
   getSlot: () => final().slot,
+  isBlockhashValid: (blockhash) => at(isValid(blockhash)),
   getBlockHeight: () => blocks.length - 1,
   getBlock: (slot, { transactionDetails }) => block(slot, transactionDetails),
   getBlocksWithLimit: (from, most) => blocks.filter(({ slot }) => from <= slot && slot <= final().slot).slice(0, most).map(({ slot }) => slot),

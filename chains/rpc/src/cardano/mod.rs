@@ -16,6 +16,7 @@ use crate::{
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
+use std::{collections::VecDeque, sync::Mutex};
 use strongroom_chains::{
     self as chains, Estimate, Payment, SignedTx,
     cardano::{CardanoTxParams, has_script, payment_credential},
@@ -33,6 +34,8 @@ const MAX_PAGES: u32 = 1_000;
 pub struct CardanoNode {
     rpc: Transport,
     network: Network,
+    /// The transactions that the node has accepted from this client, newest first.
+    accepted: Mutex<VecDeque<Txid>>,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
@@ -75,7 +78,7 @@ impl CardanoNode {
             expected: network.reference().split_once('-').map_or("", |(_, magic)| magic).to_owned(),
         };
         let rpc = Transport::new(endpoint, RpcStyle::Get, vec![chain_id_check])?;
-        Ok(Self { rpc, network, progress: ScanProgress::default() })
+        Ok(Self { rpc, network, accepted: Mutex::default(), progress: ScanProgress::default() })
     }
 
     /// Fetches a resource. Returns `None` on HTTP 404.
@@ -117,13 +120,28 @@ impl CardanoNode {
         let Some(TransactionResponse { block: Hash(hash), block_height: height, valid_contract }) =
             transaction
         else {
-            let in_mempool: Option<Value> = self.find(&format!("mempool/{id}")).await?;
-            let status =
-                in_mempool.map_or(TransactionStatus::Unknown, |_| TransactionStatus::InMempool);
-            return Ok(status);
+            return self.mempool_status(id).await;
         };
         let (tip, _) = self.last_block().await?;
         Ok(TransactionStatus::in_block(BlockRef { height, hash }, tip.height, valid_contract, None))
+    }
+
+    async fn mempool_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
+        let response = self.rpc.request::<Value>(&format!("mempool/{id}"), json!({})).await;
+        // The route is optional, and some servers respond to an unknown one with 400.
+        let Some(entry) = absent_if(response, |code, _| matches!(code, 400 | 404))? else {
+            return Ok(TransactionStatus::Unknown);
+        };
+        // A stale entry would keep an expired transaction from being replaced.
+        let ttl = entry
+            .pointer("/tx/invalid_hereafter")
+            .and_then(|ttl| ttl.as_str()?.parse::<u64>().ok());
+        if let Some(ttl) = ttl
+            && self.last_block().await?.1 >= ttl
+        {
+            return Ok(TransactionStatus::Unknown);
+        }
+        Ok(TransactionStatus::InMempool)
     }
 }
 

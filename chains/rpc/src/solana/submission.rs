@@ -7,7 +7,8 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    BroadcastOutcome, NodeError, RejectionReason,
+    BroadcastOutcome, NodeError, RejectionReason, TransactionStatus,
+    expiry::{after_expiry, before_expiry},
     transport::shorten,
     verdict::{Verdict, interpret},
 };
@@ -100,31 +101,40 @@ impl SolanaNode {
         const METHOD: &str = "sendTransaction";
         let options = json!({ "encoding": "base64", "preflightCommitment": "confirmed" });
         let request = json!([STANDARD.encode(signed.raw.as_slice()), options]);
-        let submission = match self.rpc.request_once::<Txid>(METHOD, request, None).await {
-            Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
-            Err(error) => interpret(error, verdict)?,
+        let response = match self.rpc.request_once::<Txid>(METHOD, request, None).await {
+            Ok(id) => self.rpc.accepted(METHOD, &id, signed),
+            Err(error) => interpret(error, verdict),
         };
-        if submission.is_rejected_as(RejectionReason::Expired)
-            && self.has_valid_blockhash(signed).await?
-        {
-            return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
+        match self.has_expired(signed).await {
+            Some(true) => Ok(match self.transaction_status(&signed.id).await? {
+                // It is in a block that isn't finalized yet.
+                TransactionStatus::InMempool => BroadcastOutcome::AlreadyKnown,
+                status @ (TransactionStatus::InBlock(_) | TransactionStatus::Unknown) => {
+                    after_expiry(&status)
+                }
+            }),
+            Some(false) => before_expiry(&self.rpc, response?),
+            // A needless replacement is safe, because both attempts create the same receipt.
+            None => response,
         }
-        Ok(submission)
     }
 
-    /// Returns whether the transaction's blockhash is known to be still valid. The endpoint may be
-    /// a load balancer in front of several nodes, some of which lag.
-    async fn has_valid_blockhash(&self, signed: &SignedTx) -> Result<bool, NodeError> {
-        let blockhash = blockhash(signed.raw.as_slice());
+    /// Returns whether the transaction's blockhash has expired, or `None` if the lookup fails.
+    /// Prefers the cached height, because a lagging node also reports a new blockhash as invalid.
+    async fn has_expired(&self, signed: &SignedTx) -> Option<bool> {
+        let blockhash = blockhash(signed.raw.as_slice())?;
         let last = {
             let blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
-            let entry = blockhashes.iter().find(|(earlier, _)| Some(earlier) == blockhash.as_ref());
-            entry.map(|(_, last)| *last)
+            blockhashes.iter().find(|(earlier, _)| *earlier == blockhash).map(|(_, last)| *last)
         };
-        let Some(last) = last else { return Ok(false) };
-        let height: u64 =
-            self.rpc.request("getBlockHeight", json!([{ "commitment": "confirmed" }])).await?;
-        Ok(height <= last)
+        let options = json!({ "commitment": "confirmed" });
+        if let Some(last) = last {
+            let height: u64 = self.rpc.request("getBlockHeight", json!([options])).await.ok()?;
+            return Some(height > last);
+        }
+        let is_valid: At<bool> =
+            self.rpc.request("isBlockhashValid", json!([blockhash, options])).await.ok()?;
+        Some(!is_valid.value)
     }
 }
 

@@ -10,7 +10,8 @@ use tokio::{
 /// Starts a node that serves requests concurrently, each after `latency`, and returns its URL.
 ///
 /// `respond` maps a raw HTTP request to its result, or to `None` for a 404. An object with a `code`
-/// field is sent as a JSON-RPC error. The code 429 is also sent as the HTTP status.
+/// field is sent as a JSON-RPC error. The code 429 is also sent as the HTTP status. An object
+/// with a `bare_status` field is sent as that HTTP status without a body.
 pub(crate) async fn serve_with(
     latency: Duration,
     respond: impl Fn(&str) -> Option<Value> + Send + Sync + 'static,
@@ -25,6 +26,11 @@ pub(crate) async fn serve_with(
             tokio::spawn(async move {
                 let Some(request) = read_request(&mut stream).await else { return };
                 let response = respond(&request);
+                if let Some(status) = response.as_ref().and_then(|body| body.get("bare_status")) {
+                    let head = format!("HTTP/1.1 {status} \r\nConnection: close\r\n\r\n");
+                    drop(stream.write_all(head.as_bytes()).await);
+                    return;
+                }
                 let status = match &response {
                     Some(response) if response["code"] == 429 => "429 Too Many Requests",
                     Some(_) => "200 OK",
@@ -48,11 +54,11 @@ async fn read_request(stream: &mut TcpStream) -> Option<String> {
     let mut bytes = Vec::new();
     loop {
         stream.read_buf(&mut bytes).await.ok().filter(|count| *count > 0)?;
-        let text = std::str::from_utf8(&bytes).unwrap();
-        let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
+        let text = String::from_utf8_lossy(&bytes);
+        let Some((head, _)) = text.split_once("\r\n\r\n") else { continue };
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-        if body.len() >= length.map_or(0, |length| length.parse().unwrap()) {
-            return Some(text.to_owned());
+        if bytes.len() - head.len() - 4 >= length.map_or(0, |length| length.parse().unwrap()) {
+            return Some(text.into_owned());
         }
     }
 }

@@ -341,6 +341,8 @@ impl Transport {
             Ok(response) if status == 200 => Ok(Some(response)),
             _ if status >= 500 => Err(self.unavailable(format!("it responds with HTTP {status}"))),
             Ok(_) => Err(self.rejected(method, status.into(), &String::from_utf8_lossy(&body))),
+            // Some servers, such as Dolos, send no body with it.
+            Err(_) if status == 404 => Err(self.rejected(method, status.into(), "not found")),
             Err(error) => {
                 Err(self.malformed(method, &format!("HTTP {status} without JSON: {error}")))
             }

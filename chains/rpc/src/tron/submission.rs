@@ -6,16 +6,18 @@
 //! once a final block is later than its expiry.
 
 use super::TronNode;
-use crate::{BroadcastOutcome, NodeError, RejectionReason, TransactionStatus, verdict::Verdict};
+use crate::{
+    BroadcastOutcome, NodeError, RejectionReason,
+    expiry::{after_expiry, before_expiry},
+    verdict::Verdict,
+};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{SignedTx, tron::expires_ms};
 
 const METHOD: &str = "wallet/broadcasthex";
-
-/// The message for a txid in the node's cache of recent broadcasts. It is cached before validation,
-/// so the node may have rejected or dropped the transaction.
-const CACHED_TXID: &str = "Transaction already exists";
+/// The message for a duplicate that is in a block, and not only in the node's cache of broadcasts.
+const IN_BLOCK: &str = "Dup transaction";
 
 #[derive(Deserialize)]
 struct Response {
@@ -58,29 +60,26 @@ impl TronNode {
     /// Implements [`ChainNode::submit`](crate::ChainNode::submit).
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let request = json!({ "transaction": signed.raw });
-        let Response { result, code, message, txid } =
-            self.rpc.request_once(METHOD, request, None).await?;
+        let response = self.rpc.request_once::<Response>(METHOD, request, None).await;
+        // This outranks a lookup, which a lagging replica may serve.
+        let is_mined = response.as_ref().is_ok_and(|response| response.message.contains(IN_BLOCK));
+        if !is_mined && self.has_expired(signed).await == Ok(true) {
+            return Ok(after_expiry(&self.transaction_status(&signed.id).await?));
+        }
+        before_expiry(&self.rpc, self.broadcast_outcome(signed, response?)?)
+    }
+
+    fn broadcast_outcome(
+        &self,
+        signed: &SignedTx,
+        response: Response,
+    ) -> Result<BroadcastOutcome, NodeError> {
+        let Response { result, code, message, txid } = response;
         if result {
             return self.rpc.accepted(METHOD, &txid.into(), signed);
         }
         let unavailable = || self.rpc.unavailable(format!("{code}: {message}"));
-        let submission = verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message);
-        if message.contains(CACHED_TXID)
-            && self.has_expired(signed).await?
-            && self.transaction_status(&signed.id).await? == TransactionStatus::Unknown
-        {
-            return Ok(Verdict::Rejected(RejectionReason::Expired).with_message(&message));
-        }
-        if submission.is_rejected_as(RejectionReason::Expired) {
-            if !self.has_expired(signed).await? {
-                return Err(unavailable());
-            }
-            // The caller's lookup may have gone to another node, or to this one before it caught up.
-            if let TransactionStatus::InBlock(_) = self.transaction_status(&signed.id).await? {
-                return Ok(BroadcastOutcome::AlreadyKnown);
-            }
-        }
-        Ok(submission)
+        Ok(verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message))
     }
 
     /// Returns whether a final block is later than the transaction's expiry. The wall clock won't

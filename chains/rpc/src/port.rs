@@ -85,6 +85,12 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
+    /// Calls each required route of an API that some servers implement only in part, and returns the
+    /// first error. It changes nothing on chain.
+    fn probe_routes(&self) -> NodeFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Returns the timestamp of the newest finalized block. A transaction that expired before then
     /// can never be mined. `None` on networks that don't rely on expiry to rule out an earlier
     /// attempt.

@@ -4,6 +4,7 @@
 //! next to a self-hosted node.
 
 mod block;
+mod probe;
 mod submission;
 
 use crate::{
@@ -169,6 +170,10 @@ impl ChainNode for CardanoNode {
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(self.incoming_payments(height, tokens, is_ours))
+    }
+
+    fn probe_routes(&self) -> NodeFuture<'_, ()> {
+        Box::pin(self.probe())
     }
 
     fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {

@@ -167,6 +167,7 @@ async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
     let client = client.context("it has no client")?;
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
     let height = tip?.height;
+    client.probe_routes().await.context("it must serve each route in docs/operate/nodes.md")?;
     if let Some(setting) = client.missing_setting().await? {
         bail!("add `{setting}` to the node's configuration (docs/operate/networks.md)");
     }

@@ -275,27 +275,7 @@ pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sql
              SELECT * FROM json_populate_recordset(null::history.\"{projection}\", $1::json)"
         );
         let new = serde_json::to_string(&new).map_err(|error| sqlx::Error::Encode(error.into()))?;
-        sqlx::query(AssertSqlSafe(add)).bind(without_nul(&new)).execute(&mut *transaction).await?;
+        sqlx::query(AssertSqlSafe(add)).bind(new).execute(&mut *transaction).await?;
     }
     transaction.commit().await
-}
-
-/// Replaces each NUL in the strings of `json` with U+FFFD. PostgreSQL can't store NUL in text, and one
-/// in a user's comment must not stop the import.
-fn without_nul(json: &str) -> String {
-    // Escaped backslashes are set aside first, because the text after one isn't an escape.
-    let parts = json.split(r"\\").map(|part| part.replace(r"\u0000", r"\ufffd"));
-    parts.collect::<Vec<_>>().join(r"\\")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn only_a_real_nul_is_replaced() {
-        for text in ["a\0b", r"\u0000", r"\\u0000", "\\\0", "\\\\\0\\u0000\0", "\"\0"] {
-            let json = super::without_nul(&serde_json::to_string(text).unwrap());
-            let stored: String = serde_json::from_str(&json).unwrap();
-            assert_eq!(stored, text.replace('\0', "\u{fffd}"));
-        }
-    }
 }

@@ -149,6 +149,7 @@ const methods = {
     return last().height;
   },
   submit: (raw) => submit(Buffer.from(raw, 'hex')),
+  evict() { waiting = waiting.filter((one) => one.add); refreshPool(); return null; },
   hold(held) { isHeld = held; return null; },
   setFee(perByte) { feePerByte = perByte; return null; },
   // An address's balance of a token, or of ADA if the unit is `lovelace`.

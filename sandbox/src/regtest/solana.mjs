@@ -21,10 +21,14 @@ const FINAL = 2;
 // Every fourth slot has no block.
 const SKIPPED = 4;
 const VALID_FOR = 150;
+const NO_ACCOUNT = {
+  programAddress: kit.address('11111111111111111111111111111111'), data: new Uint8Array(), lamports: kit.lamports(0n), executable: false, space: 0n,
+};
 
 const base58 = kit.getBase58Decoder();
 const fromBase58 = kit.getBase58Encoder();
-const svm = new LiteSVM().withBlockhashCheck(false).withTransactionHistory(100_000n);
+// `processed` takes the place of the runtime's history, which a reorg couldn't undo.
+const svm = new LiteSVM().withBlockhashCheck(false).withTransactionHistory(0n);
 const fresh = () => base58.decode(randomBytes(32));
 const blocks = [{ slot: 0, hash: GENESIS, parent: GENESIS, transactions: [] }];
 const processed = new Map(); // signature -> what getTransaction says
@@ -56,10 +60,8 @@ const tokens = (keys) => keys.flatMap(tokenBalance);
 
 // Snapshots these accounts, so that they can be restored.
 function save(keys) {
-  const programAddress = kit.address('11111111111111111111111111111111');
-  const nothing = { programAddress, data: new Uint8Array(), lamports: kit.lamports(0n), executable: false, space: 0n };
-  const saved = keys.map((key) => svm.getAccount(kit.address(key)));
-  return () => saved.forEach((one) => svm.setAccount(one.exists ? one : { ...nothing, address: one.address }));
+  const saved = keys.map((key) => svm.getAccount(kit.address(key))).filter((one) => !one.executable);
+  return () => saved.forEach((one) => svm.setAccount(one.exists ? one : { ...NO_ACCOUNT, address: one.address }));
 }
 
 // Runs something, and records what it did to these accounts.
@@ -170,11 +172,28 @@ const put = (key, programAddress, data) => svm.setAccount({
   space: BigInt(data.length),
 });
 
+// Adds to the balance of the token account at `place`, which needn't exist yet.
+function credit(place, mint, owner, units) {
+  const data = Buffer.from(account(place)?.data ?? Buffer.alloc(165));
+  [mint, owner].forEach((key, index) => Buffer.from(fromBase58.encode(key)).copy(data, index * 32));
+  data.writeBigUInt64LE(data.readBigUInt64LE(64) + units, 64);
+  data[108] = 1;
+  put(place, account(mint).programAddress, data);
+}
+
 const home = async (mint, owner) => {
   const tokenProgram = kit.address(account(mint).programAddress);
   const [found] = await findAssociatedTokenPda({ mint: kit.address(mint), owner: kit.address(owner), tokenProgram });
   return found;
 };
+
+// Reads the state as of the last finalized block.
+function finalized(look) {
+  const recent = blocks.slice(-FINAL).flatMap(({ transactions }) => transactions).reverse();
+  const redo = save(recent.flatMap(({ transaction }) => transaction.accountKeys.map(({ pubkey }) => pubkey)));
+  recent.forEach(({ undo }) => undo());
+  try { return look(); } finally { redo(); }
+}
 
 const at = (value) => ({ context: { slot: final().slot }, value });
 
@@ -215,12 +234,12 @@ const methods = {
   getSignaturesForAddress: (key) => [...processed].reverse()
     .filter(([, { slot, transaction }]) => slot <= final().slot && transaction.accountKeys.some(({ pubkey }) => pubkey === key))
     .map(([signature, { slot, meta }]) => ({ signature, slot, err: meta.err })),
-  getMultipleAccounts: (keys) => at(keys.map((key) => {
+  getMultipleAccounts: (keys) => at(finalized(() => keys.map((key) => {
     const found = account(key);
     return found && {
       lamports: Number(found.lamports), owner: found.programAddress, data: [Buffer.from(found.data).toString('base64'), 'base64'],
     };
-  })),
+  }))),
   getBalance: (key) => at(lamports([key])[0]),
   // Only in the encoding `jsonParsed`.
   getTokenAccountsByOwner: (key, { programId }) => at(svm.getProgramAccounts(kit.address(programId)).flatMap(({ address: pubkey }) => (
@@ -246,6 +265,7 @@ const methods = {
     svm.expireBlockhash();
     svm.airdrop(kit.address(key), kit.lamports(BigInt(amount)));
   }),
+  evict: () => { waiting = waiting.filter((one) => one.run); return null; },
   setPrice: (offered) => { price = offered; return null; },
   balance: (key) => String(account(key)?.lamports ?? 0n),
   // Creates a token with 6 decimals. `extensions` are Token-2022 extensions, in hex.
@@ -260,13 +280,19 @@ const methods = {
   },
   payToken: async (mint, owner, units) => {
     const place = await home(mint, owner);
-    const data = Buffer.from(account(place)?.data ?? Buffer.alloc(165));
-    return others([place], () => {
-      [mint, owner].forEach((key, index) => Buffer.from(fromBase58.encode(key)).copy(data, index * 32));
-      data.writeBigUInt64LE(data.readBigUInt64LE(64) + BigInt(units), 64);
-      data[108] = 1;
-      put(place, account(mint).programAddress, data);
+    return others([place], () => credit(place, mint, owner, BigInt(units)));
+  },
+  // Moves all of an owner's tokens and closes the account, ahead of the pending transactions.
+  sweepToken: async (mint, owner, to) => {
+    const [from, place] = [await home(mint, owner), await home(mint, to)];
+    others([from, place], () => {
+      const swept = account(from);
+      if (!swept) return;
+      credit(place, mint, to, Buffer.from(swept.data).readBigUInt64LE(64));
+      svm.setAccount({ ...NO_ACCOUNT, address: swept.address });
     });
+    waiting.unshift(waiting.pop());
+    return null;
   },
   // Creates a durable nonce account: its version, state, authority, value and fee per signature.
   createNonce: (authority) => {

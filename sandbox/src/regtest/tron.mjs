@@ -175,6 +175,7 @@ const find = (id, chain) => {
   return null;
 };
 const solid = () => blocks.slice(0, blocks.indexOf(final()) + 1);
+const recent = () => blocks.slice(solid().length);
 
 function shown({ id, raw, kind, value, failed }, visible) {
   const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? encode(of) : of]));
@@ -201,15 +202,26 @@ const api = {
   'walletsolidity/gettransactioninfobyblocknum': ({ num }) => solid()[num].transactions.map((one) => outcome(one, num)),
   'walletsolidity/gettransactioninfobyid': ({ value }) => { const found = find(value, solid()); return found ? outcome(found, found.height) : {}; },
   'walletsolidity/gettransactionbyid': ({ value }) => { const found = find(value, solid()); return found ? shown(found) : {}; },
-  'walletsolidity/getaccount': ({ address }) => (balances.has(lower(address)) ? { address, balance: Number(balance(lower(address))) } : {}),
+  'walletsolidity/getaccount': ({ address }) => {
+    const sun = (recent()[0]?.before.balances ?? balances).get(lower(address));
+    return sun === undefined ? {} : { address, balance: Number(sun) };
+  },
   'wallet/gettransactionbyid': ({ value }) => { const found = find(value, blocks); return found ? shown(found) : {}; },
   'wallet/gettransactioninfobyid': ({ value }) => { const found = find(value, blocks); return found ? outcome(found, found.height) : {}; },
   'wallet/gettransactionfrompending': ({ value }) => (waiting.some(({ id }) => id === value) ? { txID: value } : {}),
   'wallet/getchainparameters': () => ({ chainParameter: [{ key: 'getAllowMultiSign' }, { key: 'getEnergyFee', value: Number(ENERGY_PRICE) }] }),
   'wallet/getcontract': ({ value }) => (contracts.has(lower(value)) ? { contract_address: value } : {}),
   'wallet/broadcasthex': ({ transaction }) => broadcast(Buffer.from(transaction, 'hex')),
-  // Like `getaccount`, it reads the newest state, because this stand-in keeps no other.
-  'walletsolidity/triggerconstantcontract': (call) => api['wallet/triggerconstantcontract'](call),
+  // Contracts have only their newest state, so a finalized balance is derived from the transfers since.
+  'walletsolidity/triggerconstantcontract': async (call) => {
+    const response = await api['wallet/triggerconstantcontract'](call);
+    if (call.function_selector !== 'balanceOf(address)' || response.constant_result[0].length !== 64) return response;
+    const logs = recent().flatMap(({ transactions }) => transactions).flatMap(({ log }) => log ?? []);
+    const moved = (topic) => logs.filter(({ address, topics }) => `41${address}` === lower(call.contract_address) && topics[topic] === call.parameter)
+      .reduce((sum, { data }) => sum + BigInt(`0x${data}`), 0n);
+    const units = BigInt(`0x${response.constant_result[0]}`) + moved(1) - moved(2);
+    return { ...response, constant_result: [units.toString(16).padStart(64, '0')] };
+  },
   'wallet/triggerconstantcontract': ({ owner_address, contract_address, function_selector, parameter }) => attempt(async () => {
     const selector = TronWeb.sha3(function_selector, false).slice(0, 8);
     const { execResult: done } = await run(lower(owner_address), lower(contract_address), selector + parameter);
@@ -218,11 +230,19 @@ const api = {
   }),
 };
 
+async function transferToken(token, from, to, units) {
+  const data = `a9059cbb${word(to)}${BigInt(units).toString(16).padStart(64, '0')}`;
+  const { execResult: done } = await run(from, lower(token), data);
+  const log = done.logs.map(([address, topics, bytes]) => ({ address: hex(address), topics: topics.map(hex), data: hex(bytes) }));
+  return { kind: 'TriggerSmartContract', log, value: { owner_address: from, contract_address: lower(token) } };
+}
+
 // Test-only methods, over JSON-RPC.
 const methods = {
   mine,
   replace,
   hold: (held) => { isHeld = held; return null; },
+  evict: () => { waiting = waiting.filter((one) => one.run); return null; },
   submit: (raw) => broadcast(Buffer.from(raw, 'hex')),
   // Halts the chain for this many seconds.
   halt: (seconds) => { clock += seconds * 1000; return null; },
@@ -238,12 +258,13 @@ const methods = {
     contracts.add(address);
     return encode(address);
   },
-  payToken: (token, owner, units) => others(async () => {
-    const data = `a9059cbb${word(owner)}${BigInt(units).toString(16).padStart(64, '0')}`;
-    const { execResult: done } = await run(FAUCET, lower(token), data);
-    const log = done.logs.map(([address, topics, bytes]) => ({ address: hex(address), topics: topics.map(hex), data: hex(bytes) }));
-    return { kind: 'TriggerSmartContract', log, value: { owner_address: FAUCET, contract_address: lower(token) } };
-  }),
+  payToken: (token, owner, units) => others(() => transferToken(token, FAUCET, owner, units)),
+  // Moves all of an owner's tokens, ahead of the pending transactions.
+  sweepToken: (token, owner, to) => {
+    others(async () => transferToken(token, lower(owner), to, await methods.tokenBalance(token, owner)));
+    waiting.unshift(waiting.pop());
+    return null;
+  },
   tokenBalance: (token, owner) => attempt(async () => {
     const { execResult: done } = await run(FAUCET, lower(token), `70a08231${word(owner)}`);
     return String(BigInt(`0x${hex(done.returnValue)}`));

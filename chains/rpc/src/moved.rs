@@ -12,14 +12,15 @@ use crate::error::ResponseError;
 pub(crate) const REBASING_TOKEN: &str = "its balances are shares of a pool, so they never agree with the log. Admit a form \
                                      whose balances stay the same, such as wstETH for stETH";
 
-/// Parses an untrusted number of 1 to 64 hex digits. Returns `None` if it is malformed.
+/// Parses the first word of a contract's return data, in hex. Returns `None` if there is none. Like
+/// Solidity, it ignores trailing data, which Vyper's forwarder proxies and some tokens return.
 ///
 /// Saturates at 2^128 - 1. Some collections let an attacker mint that many units, and no other
 /// asset has such a supply.
 pub(crate) fn units(digits: &str) -> Option<u128> {
-    let is_number = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    let is_number = is_number && (1..=64).contains(&digits.len());
-    is_number.then(|| u128::from_str_radix(digits, 16).unwrap_or(u128::MAX))
+    let word = digits.get(..64)?;
+    let is_number = word.bytes().all(|digit| digit.is_ascii_hexdigit());
+    is_number.then(|| u128::from_str_radix(word, 16).unwrap_or(u128::MAX))
 }
 
 /// Decides from a token contract's transfer events whether a payment succeeded. The call's return
@@ -60,13 +61,13 @@ mod tests {
         let word = |number: u128| format!("{number:064x}");
         for (digits, expected) in [
             (word(7), Some(7)),
-            ("7".to_owned(), Some(7)),
+            ("07".to_owned(), None),
             (word(u128::MAX), Some(u128::MAX)),
-            (format!("1{}", "0".repeat(32)), Some(u128::MAX)),
+            (format!("{:032x}{:032x}", 1, 0), Some(u128::MAX)),
             ("f".repeat(64), Some(u128::MAX)),
-            ("0".repeat(65), None),
+            (word(7) + "ff", Some(7)),
             (String::new(), None),
-            ("+1".to_owned(), None),
+            (format!("+{:063x}", 1), None),
         ] {
             assert_eq!(units(&digits), expected, "{digits}");
         }

@@ -278,12 +278,14 @@ async fn an_unreadable_token_balance_affects_only_that_token() {
     let of_starknet = ("starknet/usdc", starknet_usdc.as_str(), contract.as_str());
     for ((asset, id, own), responses, expected) in [
         (of_evm, evm(json!(format!("0x{:064x}", 7))), Some(7)),
-        (of_evm, evm(json!(format!("0x4{}", "0".repeat(32)))), Some(u128::MAX)),
+        (of_evm, evm(json!(format!("0x{:032x}{:032x}", 4, 0))), Some(u128::MAX)),
         (of_evm, evm(json!("0x")), None),
-        (of_evm, evm(json!(format!("0x{}", "0".repeat(128)))), None),
+        (of_evm, evm(json!("0x07")), None),
+        (of_evm, evm(json!(format!("0x{:064x}{:064x}", 7, 8))), Some(7)),
         (of_evm, evm(fails(-32_000)), None),
         (of_tron, tron_balances(&format!("{:064x}", 7)), Some(7)),
         (of_tron, tron_balances(&"f".repeat(64)), Some(u128::MAX)),
+        (of_tron, tron_balances(&format!("{:064x}{:0128x}", 7, 0)), Some(7)),
         (of_tron, tron_balances(""), None),
         (of_starknet, starknet(json!(["0x7", "0x0"])), Some(7)),
         (of_starknet, starknet(json!(["0x7", "0x4"])), Some(u128::MAX)),

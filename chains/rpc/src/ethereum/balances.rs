@@ -74,9 +74,9 @@ fn nft_queries(scope: ScanScope<'_>) -> Vec<BalanceQuery<'_>> {
     queries
 }
 
-/// Decodes a balance, saturating at 2^128 - 1. `None` unless `data` is exactly one word.
+/// Decodes a balance, saturating at 2^128 - 1. Like Solidity, it ignores trailing data.
 fn decode_balance(data: &[u8]) -> Option<Amount> {
-    let word: [u8; 32] = data.try_into().ok()?;
+    let word: [u8; 32] = *data.first_chunk()?;
     Some(Amount::new(U256::from_be_bytes(word).saturating_to()))
 }
 

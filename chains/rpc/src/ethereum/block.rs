@@ -48,7 +48,9 @@ impl Transaction {
 
     /// Returns the wei that the transaction moves if it succeeds, saturating at 2^128 - 1.
     pub(super) fn value(&self) -> Result<u128, ResponseError> {
-        let value = self.value.strip_prefix("0x").and_then(units);
+        let digits =
+            self.value.strip_prefix("0x").filter(|digits| (1..=64).contains(&digits.len()));
+        let value = digits.and_then(|digits| units(&format!("{digits:0>64}")));
         value.ok_or(ResponseError::NotHex { field: "value" })
     }
 }

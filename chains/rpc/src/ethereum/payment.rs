@@ -4,15 +4,13 @@
 //! Gas depends on state that third parties can change before inclusion, mostly on whether a storage
 //! slot is empty. That cost isn't proportional to the simulated gas, so estimates include it.
 
-use super::{
-    EthereumNode,
-    quantity::{self, Quantity},
-};
+use super::{EthereumNode, quantity::Quantity};
 use crate::{
     FreezeQuery, NodeError,
     abi::IERC20,
     empty_account::empty_account,
     issuer_freeze::{ProbeOutcome, UNRELATED_ACCOUNT},
+    moved::units,
 };
 use alloy_primitives::{Bytes, U128, U256};
 use alloy_sol_types::SolCall;
@@ -139,7 +137,7 @@ impl EthereumNode {
     /// as success, because some tokens return nothing.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
         let response: String = self.rpc.request("eth_call", json!([call, "latest"])).await?;
-        Ok(response != "0x" && quantity::parse_returned(&response) == Some(0))
+        Ok(units(response.trim_start_matches("0x")) == Some(0))
     }
 
     /// Calls `eth_estimateGas`, and maps execution errors to [`Estimate::Fails`].

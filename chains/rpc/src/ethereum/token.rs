@@ -284,10 +284,11 @@ pub(super) async fn balance(
     .map(Amount::new))
 }
 
-/// Decodes the return data of `ownerOf`. `None` unless it is exactly one zero-padded address.
+/// Decodes the return data of `ownerOf`. `None` unless it starts with a zero-padded address.
 fn decode_owner(digits: &str) -> Option<EvmAddress> {
     let strict = AbiDecoderConfig::new().strict(true);
-    IERC721::ownerOfCall::abi_decode_returns_with_config(&hex::decode(digits).ok()?, strict).ok()
+    let word = hex::decode(digits.get(..64)?).ok()?;
+    IERC721::ownerOfCall::abi_decode_returns_with_config(&word, strict).ok()
 }
 
 #[cfg(test)]

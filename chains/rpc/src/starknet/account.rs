@@ -170,8 +170,8 @@ impl StarknetNode {
             return Ok(match response.as_deref() {
                 // The token's contract wasn't deployed yet at this height.
                 None => Some(Amount::ZERO),
-                Some([low, Felt(high)]) if *high == [0; 32] => low.units().map(Amount::new),
-                Some([_, _]) => Some(Amount::new(u128::MAX)),
+                Some([low, Felt(high), ..]) if *high == [0; 32] => low.units().map(Amount::new),
+                Some([_, _, ..]) => Some(Amount::new(u128::MAX)),
                 Some(_) => None,
             });
         }

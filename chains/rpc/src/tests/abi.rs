@@ -240,7 +240,7 @@ async fn each_token_standard_has_its_own_balance_call() {
         ("erc721", "#5", format!("6352211e{id}"), TO.to_owned(), 1),
         ("erc721", "#5", format!("6352211e{id}"), FROM.to_owned(), 0),
         ("erc721", "#5", format!("6352211e{id}"), DIRTY.to_owned(), 0),
-        ("erc721", "#5", format!("6352211e{id}"), format!("{TO}00"), 0),
+        ("erc721", "#5", format!("6352211e{id}"), format!("{TO}00"), 1),
         ("erc721", "#5", format!("6352211e{id}"), String::new(), 0),
     ] {
         let (_, tokens) = admitted("ethereum/token", &format!("{standard}:{USDC}"));

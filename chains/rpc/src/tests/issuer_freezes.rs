@@ -30,11 +30,13 @@ async fn an_erc_20_freeze_differs_from_a_pause_missing_gas_and_an_outage() {
         (yes, yes, yes, Some(false)),
         (reverts, yes, reverts, Some(true)),
         (no, yes, yes, Some(true)),
+        (&json!(format!("0x{:064x}ff", 0)), yes, yes, Some(true)),
         (reverts, reverts, yes, Some(true)),
         (yes, reverts, yes, Some(false)),
         (reverts, reverts, reverts, Some(false)),
         (&error(-32_000, "insufficient funds for gas * price + value"), yes, yes, Some(false)),
-        (&error(-32_000, "header not found"), yes, yes, Some(false)),
+        (&error(-32_000, "missing trie node"), yes, yes, Some(false)),
+        (&error(-32_000, "header not found"), yes, yes, None),
         (&error(-32_005, "limit exceeded"), yes, yes, None),
     ] {
         let mut responses = vec![(HOLDER, holder.clone()), (OMNIBUS, omnibus.clone())];

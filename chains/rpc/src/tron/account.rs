@@ -91,7 +91,7 @@ impl TronNode {
         let call = IRebasing::sharesOfCall { owner: self.account(token)? };
         let Simulated { result, constant_result, .. } =
             self.simulate(SIMULATE, token, token, call).await?;
-        let is_number = constant_result.first().is_some_and(|digits| digits.len() == 64);
+        let is_number = constant_result.first().is_some_and(|digits| digits.len() >= 64);
         Ok((is_number && result.message.is_none()).then_some(REBASING_TOKEN))
     }
 

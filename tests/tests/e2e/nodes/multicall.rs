@@ -34,6 +34,8 @@ async fn a_broken_token_affects_no_other_balance() {
         ("revert", REVERTS_ONCE),
         ("burn", BURNS_GAS_ONCE),
         ("gone", "0x"),
+        // Returns 1, followed by two more words.
+        ("padded", "0x600160005260606000f3"),
     ];
     for ((symbol, code), n) in codes.into_iter().zip(0x2000..) {
         let contract = format!("0x{n:040x}");
@@ -60,8 +62,9 @@ async fn a_broken_token_affects_no_other_balance() {
             *totals.entry(held.asset).or_default() += held.amount.units();
         }
         assert_eq!(totals[&Network::ETHEREUM_DEV.native_asset()], 900);
-        let token_totals = ["coin", "via", "revert", "burn"].map(|symbol| totals[&asset(symbol)]);
-        assert_eq!(token_totals, [700, batched, 11, 11]);
+        let token_totals =
+            ["coin", "via", "revert", "burn", "padded"].map(|symbol| totals[&asset(symbol)]);
+        assert_eq!(token_totals, [700, batched, 11, 11, 12]);
         let paid = balances.held.iter().find(|held| held.amount.units() == 700).unwrap();
         assert_eq!(paid.address, addresses[3]);
         assert_eq!(balances.unreadable, BTreeSet::from(["revert", "burn", "gone"].map(asset)));

@@ -12,6 +12,7 @@ sol! {
     interface IERC20 {
         event Transfer(address indexed from, address indexed to, uint256 value);
 
+        function decimals() returns (uint8);
         function balanceOf(address owner) returns (uint256);
         function transfer(address to, uint256 value) returns (bool);
         function approve(address spender, uint256 value) returns (bool);
@@ -34,6 +35,11 @@ sol! {
         );
 
         function balanceOf(address owner, uint256 id) returns (uint256);
+    }
+
+    /// Interface detection, which both ERC-721 and ERC-1155 require.
+    interface IERC165 {
+        function supportsInterface(bytes4 id) returns (bool);
     }
 
     /// Multicall3, which runs many calls in one.

@@ -50,6 +50,7 @@ pub mod ethereum;
 mod expiry;
 mod funding;
 mod hash;
+mod inspection;
 mod issuer_freeze;
 
 pub mod lightning;
@@ -77,6 +78,7 @@ pub use config::{NodeAccess, NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
+pub use inspection::TokenInspection;
 pub use issuer_freeze::FreezeQuery;
 pub use lightning::LightningNode;
 pub use pool::NodePool;

@@ -4,7 +4,7 @@
 //! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
 //! is one token ID of an ERC-721 or ERC-1155 collection.
 
-use crate::{FreezeQuery, NodeError};
+use crate::{FreezeQuery, NodeError, TokenInspection};
 use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
@@ -105,6 +105,18 @@ pub trait ChainNode: Any + Send + Sync {
     /// Returns whether an account is a contract, or is otherwise controlled by code.
     fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(async { Ok(false) })
+    }
+
+    /// Returns the hash of the contract class that our accounts use, if the chain lacks it. Their
+    /// addresses could then receive funds, but not spend them.
+    fn missing_account_class(&self) -> NodeFuture<'_, Option<String>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Checks that a token exists, implements its standard and returns balances, and reads its
+    /// decimals. A failure of the node is always an error, and never a verdict.
+    fn inspect_token<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(async { Ok(TokenInspection::Missing) })
     }
 
     /// Inspects a token's contract, and returns the reason if wallets can't hold it, as with a

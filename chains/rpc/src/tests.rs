@@ -11,6 +11,7 @@ mod destinations;
 mod estimates;
 mod expiry;
 mod failures;
+mod inspection;
 mod issuer_freezes;
 mod rejections;
 mod stub;

@@ -101,6 +101,12 @@ const ACCOUNT_CLASS: Felt =
 const TEST_ACCOUNT_CLASS: Felt =
     Felt::from_hex_unwrap("0x067d50d9767505b4e1c62d25d36c66af27f3aa7955d2734f3473c5b439d0a094");
 
+/// Returns the class hash of our account contracts on a Starknet network.
+pub fn account_class(network: Network) -> Word {
+    let class = if network == Network::STARKNET_DEV { TEST_ACCOUNT_CLASS } else { ACCOUNT_CLASS };
+    class.to_bytes_be()
+}
+
 /// The parameters of one Starknet network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Chain {
@@ -116,8 +122,6 @@ impl Chain {
         if network.namespace() != "starknet" {
             return Err(bad(format!("{network} is not a Starknet network")));
         }
-        let is_dev = network == Network::STARKNET_DEV;
-        let class = if is_dev { TEST_ACCOUNT_CLASS } else { ACCOUNT_CLASS };
-        Ok(Self { id: word(network.reference().as_bytes()), class: class.to_bytes_be() })
+        Ok(Self { id: word(network.reference().as_bytes()), class: account_class(network) })
     }
 }

@@ -18,7 +18,7 @@ pub(crate) mod tests;
 mod token;
 mod transaction;
 
-pub use address::{encode, parse};
+pub use address::{account_class, encode, parse};
 pub use hash::{Word, keccak};
 pub use plan::StarknetTxParams;
 pub use signed::{

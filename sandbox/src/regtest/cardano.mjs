@@ -176,6 +176,8 @@ const block = (name) => blocks.find(({ height, hash }) => String(height) === nam
 
 const paths = [
   [/^\/genesis$/, () => ({ network_magic: MAGIC })],
+  // `fund` creates tokens without minting them, so every token exists.
+  [/^\/assets\/(\w+)$/, (asset) => ({ asset, onchain_metadata: null, metadata: { decimals: 6 } })],
   [/^\/blocks\/latest$/, () => told(last())],
   [/^\/blocks\/(\w+)$/, (name) => block(name) && told(block(name))],
   [/^\/blocks\/(\w+)\/addresses$/, (name) => {

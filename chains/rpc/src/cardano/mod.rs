@@ -4,11 +4,13 @@
 //! next to a self-hosted node.
 
 mod block;
+mod inspection;
 mod probe;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TokenInspection,
+    TransactionStatus,
     error::absent_if,
     hash::Hash,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
@@ -23,7 +25,7 @@ use strongroom_chains::{
     cardano::{CardanoTxParams, has_script, payment_credential},
 };
 use strongroom_domain::{
-    Address, BlockHash, Network, Priority, Spends, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 /// The maximum number of entries in one page of a list.
@@ -193,6 +195,10 @@ impl ChainNode for CardanoNode {
                 slot,
             }))
         })
+    }
+
+    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(self.inspect(token))
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {

@@ -7,6 +7,7 @@ mod call;
 mod deposits;
 mod failure;
 mod fees;
+mod inspection;
 mod payment;
 mod quantity;
 mod rejection;
@@ -15,7 +16,7 @@ mod trace;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, IsOurs, NodeError,
-    NodeFuture, OnChainBalances, RejectionReason, ScanScope, TransactionStatus,
+    NodeFuture, OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
     error::ResponseError,
     hash::Hash,
     port,
@@ -232,6 +233,10 @@ impl ChainNode for EthereumNode {
             let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
             Ok(!code.is_empty())
         })
+    }
+
+    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(self.inspect(token))
     }
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {

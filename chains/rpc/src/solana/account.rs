@@ -7,7 +7,7 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    FreezeQuery, NodeError, ScanScope,
+    FreezeQuery, NodeError, ScanScope, TokenInspection,
     collector::PaymentCollector,
     port::{OnChainBalance, OnChainBalances},
     progress::PARALLEL_READS,
@@ -20,7 +20,7 @@ use strongroom_chains::{
     Estimate, Payment,
     solana::{encode, mint_of, parse, program, token_account},
 };
-use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Asset, Token, Tokens, deposit::BlockRef};
 
 const STALE_READ_ATTEMPTS: usize = 4;
 /// About one slot.
@@ -84,6 +84,14 @@ impl Account {
     /// spl-token). The state follows the balance and the optional delegate.
     fn is_frozen(&self) -> bool {
         self.data.get(108) == Some(&2)
+    }
+
+    /// Returns the decimals of an initialized mint, or `None` for a token program's other accounts.
+    /// A mint has 82 bytes, or else extensions, which follow the account type 1.
+    fn mint_decimals(&self) -> Option<u8> {
+        let is_mint = self.data.len() == 82 || self.data.get(165) == Some(&1);
+        let is_initialized = self.data.get(45) == Some(&1);
+        self.data.get(44).copied().filter(|_| is_mint && is_initialized)
     }
 
     /// Returns the type and data of each extension of a mint. Extensions are TLV entries that
@@ -243,6 +251,19 @@ impl SolanaNode {
         let asset_accounts: Vec<_> = paid.map(|(_, _, place)| place).collect();
         let (_, accounts) = self.accounts(&asset_accounts).await?;
         Ok(accounts.iter().flatten().any(Account::is_frozen))
+    }
+
+    /// See [`ChainNode::inspect_token`](crate::ChainNode::inspect_token).
+    pub(super) async fn inspect(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        let Some(mint) = self.account(token.id.contract()).await? else {
+            return Ok(TokenInspection::Missing);
+        };
+        let has_program =
+            mint_of(self.network, token).is_some_and(|(program, _)| is(&mint.owner, &program));
+        Ok(match mint.mint_decimals().filter(|_| has_program) {
+            Some(decimals) => TokenInspection::Found { decimals: Some(decimals.into()) },
+            None => TokenInspection::OtherStandard,
+        })
     }
 
     pub(super) async fn unsupported_reason(

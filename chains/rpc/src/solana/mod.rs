@@ -15,7 +15,7 @@ mod submission;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TransactionStatus,
+    TokenInspection, TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -261,6 +261,10 @@ impl ChainNode for SolanaNode {
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(self.is_program_owned(account))
+    }
+
+    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(self.inspect(token))
     }
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {

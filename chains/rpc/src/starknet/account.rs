@@ -16,10 +16,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Tokens, deposit::BlockRef};
 
-const CALL: &str = "starknet_call";
+pub(super) const CALL: &str = "starknet_call";
 
 /// The error codes, across node versions, for a missing entry point or a failed call.
-const CONTRACT_FAILS: [i64; 2] = [21, 40];
+pub(super) const CONTRACT_FAILS: [i64; 2] = [21, 40];
 
 #[derive(Deserialize)]
 struct Simulated {
@@ -146,7 +146,7 @@ impl StarknetNode {
 
     /// Returns a token balance, saturating at 2^128 - 1. `None` if the contract fails or returns
     /// malformed data.
-    async fn balance(
+    pub(super) async fn balance(
         &self,
         owner: &Address,
         token: &Word,

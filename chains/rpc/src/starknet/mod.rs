@@ -6,11 +6,12 @@
 mod account;
 mod block;
 mod felt;
+mod inspection;
 mod submission;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TransactionStatus,
+    TokenInspection, TransactionStatus,
     error::absent_if,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
@@ -21,7 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
 use strongroom_domain::{
-    Address, BlockHash, Network, Priority, Spends, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 // Error codes from the Starknet JSON-RPC specification.
@@ -97,6 +98,14 @@ impl ChainNode for StarknetNode {
             let unknown = || self.rpc.unavailable("it reports no valid gas prices");
             Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
         })
+    }
+
+    fn missing_account_class(&self) -> NodeFuture<'_, Option<String>> {
+        Box::pin(self.undeclared_account_class())
+    }
+
+    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(self.inspect(token))
     }
 
     fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {

@@ -25,7 +25,7 @@ use strongroom_domain::{Address, Amount, Asset, Tokens};
 /// Executes a contract call without broadcasting a transaction.
 const SIMULATE: &str = "wallet/triggerconstantcontract";
 /// Like [`SIMULATE`], on the state of the last solidified block instead of the head.
-const SIMULATE_SOLIDIFIED: &str = "walletsolidity/triggerconstantcontract";
+pub(super) const SIMULATE_SOLIDIFIED: &str = "walletsolidity/triggerconstantcontract";
 
 /// The result of a simulated call. Nodes omit fields whose value is 0.
 #[derive(Deserialize)]

@@ -8,12 +8,13 @@
 mod account;
 mod block;
 mod failure;
+mod inspection;
 mod internal;
 mod submission;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TransactionStatus,
+    TokenInspection, TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -122,6 +123,10 @@ impl ChainNode for TronNode {
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(self.is_contract(account))
+    }
+
+    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
+        Box::pin(self.inspect(token))
     }
 
     fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {

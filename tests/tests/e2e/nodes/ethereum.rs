@@ -4,9 +4,10 @@ use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Amount, Network, Priority, Spends, Token, Tokens};
 use strongroom_rpc::{
-    BroadcastOutcome, ChainNode, EthereumNode, NodeError, RejectionReason, TransactionStatus,
+    BroadcastOutcome, ChainNode, EthereumNode, NodeError, RejectionReason, TokenInspection,
+    TransactionStatus,
 };
-use strongroom_sandbox::regtest::{Anvil, COIN};
+use strongroom_sandbox::regtest::{APES, Anvil, COIN, SILENT_COIN, SWORDS};
 
 const ETHER: u128 = 1_000_000_000_000_000_000;
 
@@ -44,6 +45,31 @@ fn anvil_traces_blocks_while_it_mines() {
         }
     });
     assert_eq!(node.must("eth_blockNumber", json!([])), format!("{:#x}", 401));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_contract_passes_only_for_its_own_standard() {
+    let node = Anvil::start();
+    let client = node.client();
+    let inspect = async |standard: &str, contract: &str| {
+        let id = format!("{standard}:{contract}").parse().unwrap();
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
+        client.inspect_token(&token).await.unwrap()
+    };
+    for (code, own, decimals) in [
+        (COIN, "erc20", Some(6)),
+        (SILENT_COIN, "erc20", None),
+        (APES, "erc721", None),
+        (SWORDS, "erc1155", None),
+    ] {
+        let contract = node.deploy(code);
+        for standard in ["erc20", "erc721", "erc1155"] {
+            let found = TokenInspection::Found { decimals };
+            let expected = if standard == own { found } else { TokenInspection::OtherStandard };
+            assert_eq!(inspect(standard, &contract).await, expected, "{own} as {standard}");
+        }
+        assert_eq!(inspect(own, node.account(1).as_str()).await, TokenInspection::Missing);
+    }
 }
 
 /// stETH tracks shares, so the amount that arrives can be one wei less than its event reports.

@@ -48,6 +48,7 @@ enum Call {
     FinalizedTime,
     TxParams,
     HasCode,
+    InspectToken(Asset),
     UnsupportedReason(Asset),
     IsFrozen(Asset),
     Estimate(Asset),
@@ -80,6 +81,10 @@ impl Scenario {
             Call::FinalizedTime => node.finalized_time().await?.is_some(),
             Call::TxParams => node.tx_params(Priority::High).await.map(|_| true)?,
             Call::HasCode => node.has_code(to).await?,
+            Call::InspectToken(asset) => match tokens.0.get(asset) {
+                Some(token) => node.inspect_token(token).await.map(|_| true)?,
+                None => false,
+            },
             Call::UnsupportedReason(asset) => match tokens.get(*asset) {
                 Some(token) => node.unsupported_reason(token).await?.is_some(),
                 None => false,

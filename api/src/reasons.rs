@@ -2,7 +2,7 @@
 //! the API's own jobs. None of them is ever stored in the log.
 
 use strongroom_domain::{
-    Asset, Digest, Network, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
+    Digest, Network, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
     reason::AssetAmount,
 };
 
@@ -97,7 +97,6 @@ define_reasons! {
     offline_session_log_diverged(position: Position, hash: Digest) =
         "the signer's entry {position} has the hash {hash}, which doesn't match this log",
         next "Determine which log is authentic (docs/operate/recovery.md)";
-    token_not_admissible(asset: Asset) = "the token {asset} can't be admitted";
 
     // Wallets.
     wallet_has_only_omnibus_address(wallet: WalletId) =

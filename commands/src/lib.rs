@@ -35,6 +35,7 @@
 //! - [`ceremony`]: the job that creates keys with signers
 //! - [`signers`]: the connections to signers
 
+pub mod admission;
 pub mod allowances;
 pub mod bus;
 pub mod ceremony;

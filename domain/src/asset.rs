@@ -255,6 +255,11 @@ impl Tokens {
         token.filter(|token| token.id.is_collection() == asset.item.is_some())
     }
 
+    /// Returns whether `asset` is admitted with the contract and decimals of `token`.
+    pub fn has_definition(&self, asset: Asset, token: &Token) -> bool {
+        self.0.get(&asset).is_some_and(|own| own.id == token.id && own.decimals == token.decimals)
+    }
+
     /// Describes an asset for users, with its full contract address.
     pub fn identify(&self, asset: Asset) -> String {
         match self.get(asset) {

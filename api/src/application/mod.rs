@@ -282,7 +282,7 @@ impl Application {
         command: Command,
         response: serde_json::Value,
     ) -> Result<Outcome, ApiError> {
-        self.require_node_for(&command)?;
+        self.require_node_for(&command).await?;
         let key = idempotency.into_key(caller);
         // A retry creates nothing, so it gets its response even if the quota is exhausted.
         if let Err(spent) = self.0.quotas.take(caller, &command)

@@ -2,10 +2,10 @@
 //!
 //! Nodes are in the server's configuration and not in the log, so `decide` can't check this.
 
-use strongroom_commands::reasons::node_not_configured;
+use strongroom_commands::{admission::check_new_wallet, reasons::node_not_configured};
 use strongroom_domain::{Command, ErrorCode, Network, Refusal, WalletId, proposal::Subject};
 
-use super::Application;
+use super::{ApiError, Application};
 
 impl Application {
     /// Returns whether a node is configured for the network, even if it is down. A mirror has none.
@@ -13,19 +13,21 @@ impl Application {
         self.0.parts.nodes.pool(network).is_some()
     }
 
-    /// Refuses a command that creates a wallet or an address on a network without a node.
-    pub(super) fn require_node_for(&self, command: &Command) -> Result<(), Refusal> {
-        if let Command::CreateWallet { network, .. } = command {
-            self.require_node(*network)
+    /// Refuses a command that creates a wallet or an address on a network without a node, or a
+    /// wallet that the chain can't support.
+    pub(super) async fn require_node_for(&self, command: &Command) -> Result<(), ApiError> {
+        let network = if let Command::CreateWallet { network, .. } = command {
+            *network
         } else if let Command::RequestWallet { wallet, .. } = command {
-            self.require_node(wallet.network)
+            wallet.network
         } else if let Command::Propose { subject: Subject::ExtendWallet(sibling), .. } = command {
-            self.require_node(sibling.network)
+            sibling.network
         } else if let Command::DeriveAddress { wallet, .. } = command {
-            self.require_node_of(*wallet)
+            return Ok(self.require_node_of(*wallet)?);
         } else {
-            Ok(())
-        }
+            return Ok(());
+        };
+        Ok(check_new_wallet(&self.0.parts.nodes, network).await?)
     }
 
     /// Refuses a wallet whose network has no node. A request that opens accounts for an address calls

@@ -3,13 +3,12 @@
 
 use serde::Deserialize;
 use strongroom_chains::{canonicalize, parse_address};
-use strongroom_commands::internal_transfers::suggested_total;
+use strongroom_commands::{admission::check_new_tokens, internal_transfers::suggested_total};
 use strongroom_domain::{
-    AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
+    AccountId, Command, DepositId, Digest, Network, ProposalId, State,
     deposit::Deposit,
     fact_content,
     governance::UserChange,
-    policy::Policy,
     proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
@@ -19,7 +18,6 @@ use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects, operation::post,
     read_json,
 };
-use crate::reasons;
 
 /// The maximum size of a policy: half of a log entry, because the entry contains both the command
 /// and its events.
@@ -104,11 +102,12 @@ impl Application {
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the
-    /// server.
+    /// server. Also checks what `decide` can't, because it depends on the nodes or the signers.
     async fn complete(&self, mut subject: Subject) -> Result<Subject, ApiError> {
         if let Subject::PolicyChange(policy) = &mut subject {
             canonicalize(policy)?;
-            self.check_new_tokens(policy).await?;
+            let admitted = self.bus().read(State::tokens);
+            check_new_tokens(&self.0.parts.nodes, &admitted, &policy.tokens).await?;
         }
         if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {
             self.custody()?.signers.check_protocol_version(protocol_version)?;
@@ -151,21 +150,5 @@ impl Application {
             Some(asset.network())
         });
         network.ok_or_else(|| ApiError::NotFound { what: "deposit", id: deposit.to_string() })
-    }
-
-    /// Refuses tokens that wallets can't hold, because none can be removed from the policy later.
-    /// Only a node can tell, so a token of a network for which the server has none is not checked.
-    async fn check_new_tokens(&self, policy: &Policy) -> Result<(), ApiError> {
-        let admitted = self.bus().read(State::tokens);
-        for (asset, token) in &policy.tokens.0 {
-            let node = self.0.parts.nodes.node(asset.network());
-            let Some(node) = node.filter(|_| !admitted.0.contains_key(asset)) else { continue };
-            let why = node.unsupported_reason(token).await;
-            if let Some(why) = why.map_err(|error| ApiError::Unavailable(error.to_string()))? {
-                let reason = reasons::token_not_admissible(*asset).with_diagnostic(why);
-                return Err(Refusal::new(ErrorCode::PolicyInvalid, reason).into());
-            }
-        }
-        Ok(())
     }
 }

@@ -4,6 +4,7 @@
 //! wording. The domain's catalog and the worker's reasons are re-exported, so that a job needs only
 //! this module.
 
+mod admission;
 mod chains;
 mod checkpoints;
 mod internal_transfers;
@@ -12,7 +13,8 @@ mod signers;
 mod transfers;
 
 pub use self::{
-    chains::*, checkpoints::*, internal_transfers::*, records::*, signers::*, transfers::*,
+    admission::*, chains::*, checkpoints::*, internal_transfers::*, records::*, signers::*,
+    transfers::*,
 };
 pub use strongroom_domain::reasons::*;
 pub use strongroom_worker::reasons::*;

@@ -32,7 +32,7 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     let (strk, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "starknet-dev/usdx".parse().unwrap();
     let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.admit(token, &format!("erc20:{}", Devnet::TOKEN));
+    strongroom.desk.admit_with_decimals(token, &format!("erc20:{}", Devnet::TOKEN), 18);
     strongroom.desk.allow(&[(NETWORK, destination.clone())]);
     let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
     let house = strongroom.desk.custody_with(key, NETWORK);

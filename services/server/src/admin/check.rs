@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use strongroom_admin::LogDirectory;
 use strongroom_api::config::Config;
+use strongroom_commands::reasons::account_class_undeclared;
 use strongroom_domain::{Network, WalletId, labels::LabelTarget};
 use strongroom_http::direct_client;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
@@ -18,7 +19,7 @@ use tokio::{
 };
 
 use crate::{
-    admin::{ServerConfigFile, hardening, token::read_directory},
+    admin::{ServerConfigFile, admission::describe_token, hardening, token::read_directory},
     check_configuration,
     data_directory::DataDirectory,
 };
@@ -70,6 +71,7 @@ async fn check_all(
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
+    check_tokens(config, directory, list).await?;
     list.advise("wallets", wallets_have_nodes(config, directory))?;
     let server = format!("http://{}", config.listen);
     // Waiting is pointless if the server can't start.
@@ -138,6 +140,27 @@ fn wallets_have_nodes(config: &Config, directory: &LogDirectory) -> Result<Strin
     })
 }
 
+/// Compares each admitted token with its chain, because an issuer can upgrade its contract.
+async fn check_tokens(
+    config: &Config,
+    directory: &LogDirectory,
+    list: &mut Checklist<'_, '_>,
+) -> Result<()> {
+    let Ok(governance) = directory.governance.in_force() else { return Ok(()) };
+    for (asset, token) in &governance.policy.tokens.0 {
+        let subject = format!("token {asset}");
+        let result = timeout(RESPONSE_TIMEOUT, describe_token(config, *asset, token)).await;
+        let result = result.unwrap_or_else(|_| Err(anyhow!("its node doesn't respond")));
+        // Closing is the only remedy for a token that is in use.
+        if token.closed {
+            list.advise(&subject, result)?;
+        } else {
+            list.require(&subject, result)?;
+        }
+    }
+    Ok(())
+}
+
 async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {
     let subject = format!("node {}", node.network);
     let height = node_height(node, 0).await;
@@ -168,6 +191,9 @@ async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
     let height = tip?.height;
     client.probe_routes().await.context("it must serve each route in docs/operate/nodes.md")?;
+    if let Some(class) = client.missing_account_class().await? {
+        bail!("{}", account_class_undeclared(node.network, &class));
+    }
     if let Some(setting) = client.missing_setting().await? {
         bail!("add `{setting}` to the node's configuration (docs/operate/networks.md)");
     }

@@ -31,6 +31,7 @@ use strongroom_terminal::{CliOutput, Table, read_json, read_text, wait_for};
 use crate::{
     admin::{
         ServerConfigFile,
+        admission::check_genesis_tokens,
         governance_spec::{GovernanceSpec, LogKeys},
         log,
     },
@@ -101,6 +102,7 @@ impl Draft {
         let specification = read_text(&path)?;
         let directory = path.parent().unwrap_or(Path::new("."));
         let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
+        wait_for(check_genesis_tokens(&config, &drafted.governance.policy.tokens))?;
         let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         let mut table = Table::new(&["KIND", "NAME", "ID"]);
@@ -171,6 +173,7 @@ async fn create_log(
                 .is_ok_and(|first| *first == ActiveGovernance::from(governance))
         });
     if !is_initialized {
+        check_genesis_tokens(config, &governance.policy.tokens).await?;
         let signatures = signatures.iter().map(|file| file.genesis.clone()).collect();
         let command = Command::Initialize(Initialized {
             governance: Box::new(governance.clone()),

@@ -4,6 +4,7 @@
 //! Secrets are read from files, because arguments and environment variables are visible to other
 //! users.
 
+mod admission;
 mod backtest;
 mod backup;
 mod check;

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that can't go on fails")]
 #![expect(clippy::indexing_slicing, reason = "missing JSON is null, and fails the assertion")]
 
+mod admission;
 mod approvals;
 mod assets;
 mod attacks;

@@ -9,6 +9,7 @@ use strongroom_sandbox::deployment::{
     demo::{Demo, DemoOptions},
 };
 use strongroom_sandbox::journey::{TIMEOUT, unowned_address};
+use strongroom_sandbox::regtest::COIN;
 
 use super::{NETWORK, every_page::examine};
 
@@ -183,7 +184,7 @@ fn draft_a_token_and_a_network(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Add token");
     browser.choose("Network", &network_name(NETWORK));
     browser.fill("Symbol", "EURX");
-    browser.fill("Contract", &unowned_address(NETWORK));
+    browser.fill("Contract", &strongroom.networks.ethereum.deploy(COIN));
     browser.fill("Decimals", "6");
     browser.fill("Minimum sweep", "2.5");
     browser.click_on("Save to draft");

@@ -160,7 +160,8 @@ fn deposit_at_late_addresses(
     strongroom.deposit(&at(first, LAST), amounts(first.network).0);
     let Some(contract) = token else { return };
     let asset = format!("{}/usdx", first.network).parse().unwrap();
-    strongroom.desk.admit(asset, &family.token_id(contract));
+    let decimals = if family == Family::Starknet { 18 } else { 6 };
+    strongroom.desk.admit_with_decimals(asset, &family.token_id(contract), decimals);
     let in_token = strongroom.desk.in_token(first, asset);
     for index in [TOKEN_ONLY, LAST] {
         strongroom.deposit_token(&at(&in_token, index), contract, TOKENS);

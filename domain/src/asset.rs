@@ -212,11 +212,11 @@ as_text!(TokenId);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {
-    /// The token's standard and contract. Immutable, because earlier log entries would otherwise
-    /// refer to a different token.
+    /// The token's standard and contract. Immutable once the token is in use, because earlier log
+    /// entries would otherwise refer to a different token.
     pub id: TokenId,
-    /// The number of decimal places, as the contract reports it, or 0 for a collection. Immutable,
-    /// because approvers have read amounts formatted with it.
+    /// The number of decimal places, as the contract reports it, or 0 for a collection. Immutable
+    /// once the token is in use, because approvers have read amounts formatted with it.
     pub decimals: u8,
     /// The smallest amount that a sweep or a rotation transfer moves, in base units. It must be
     /// worth the fee. For a collection, the minimum quantity of a single item.

@@ -436,6 +436,18 @@ impl State {
         self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
     }
 
+    /// Returns whether anything depends on the definition of a token or collection.
+    ///
+    /// Every deposit, posting, transfer and book transfer needs an account, and accounts are never
+    /// removed. Only a contract call can have an amount of a token without one.
+    pub(crate) fn uses_token(&self, token: Asset) -> bool {
+        let requests = self.open_transfers.iter().filter_map(|id| self.transfer(*id).request());
+        let mut parameters = requests
+            .filter_map(|request| Some((request.intent.call.as_ref()?, request.intent.network)))
+            .flat_map(|(call, network)| call.function.parameters(network));
+        self.claimed.contains_key(&token) || parameters.any(|value| value.asset == Some(token))
+    }
+
     /// Returns the kind of all the client's accounts, or `None` if it was never created and has no
     /// account.
     pub fn account_kind(&self, client: ClientId) -> Option<AccountKind> {

@@ -147,14 +147,14 @@ pub(super) fn token_fields(
     edited: Option<Asset>,
 ) -> Vec<Markup> {
     let mut fields = if let Some(asset) = edited {
-        vec![note(&format!("{}. Its contract and decimals can’t change.", asset_name(asset)))]
+        vec![note(&format!("{}. It can be removed only while unused.", asset_name(asset)))]
     } else {
         let networks = policy.confirmations.keys().copied().filter(|own| own.has_tokens());
         let standards = STANDARDS.map(|(value, words)| Choice::new(value, words));
         vec![
             note(
-                "A token can never be removed or redefined. Copy its contract and decimals from the \
-                 issuer’s website.",
+                "Once a token is in use, it can’t be removed or redefined. Copy its contract and \
+                 decimals from the issuer’s website.",
             ),
             values.select_field("network", "Network", network_choices(networks)),
             values.text_field("symbol", "Symbol", "Such as USDC."),

@@ -83,7 +83,7 @@ impl FormKind {
     }
 
     const fn is_removable(self) -> bool {
-        matches!(self, Self::Rule | Self::GasStation(_))
+        matches!(self, Self::Rule | Self::Token | Self::GasStation(_))
     }
 }
 

@@ -94,9 +94,11 @@ fn describe(context: &PageContext, policy: &Policy, part: &PolicyPart) -> Option
 fn direction(draft: &Draft<'_>, part: &PolicyPart) -> Markup {
     let mut changed = draft.in_force.clone();
     let is_applied = part.write(&mut changed, part.read(&draft.policy)).is_ok();
+    // Removing a token isn't a tightening, so the reverse comparison can't classify a new one.
+    let adds_token = changed.tokens.0.len() > draft.in_force.tokens.0.len();
     if is_applied && changed.tightens(draft.in_force).is_ok() {
         plain("Tightens")
-    } else if is_applied && draft.in_force.tightens(&changed).is_ok() {
+    } else if adds_token || (is_applied && draft.in_force.tightens(&changed).is_ok()) {
         state_as(Tone::Held, "Loosens")
     } else {
         state_as(Tone::Held, "May loosen")

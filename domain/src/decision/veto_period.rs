@@ -45,8 +45,10 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
         if policy.version <= state.policy()?.version {
             return void(state, id, &reasons::superseded_by_newer_policy());
         }
-        // A wallet can have been created during the veto period.
-        if let Err(refusal) = policy.check_keeps_networks(state) {
+        // A wallet can have been created, or a token used, during the veto period.
+        let kept =
+            policy.check_keeps_networks(state).and_then(|()| policy.check_keeps_tokens(state));
+        if let Err(refusal) = kept {
             return void(state, id, &refusal.reason);
         }
     }

@@ -198,7 +198,6 @@ impl ActiveGovernance {
             return ErrorCode::PolicyInvalid
                 .refuse(reasons::policy_version_unexpected(next, policy.version));
         }
-        policy.check_keeps_tokens(&self.policy)?;
         let next = Self { policy: policy.clone(), ..self.clone() };
         next.check()?;
         next.check_observers(self)

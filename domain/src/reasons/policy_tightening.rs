@@ -14,6 +14,8 @@ crate::define_reasons! {
         "rule {rule} was removed";
     new_rule_loosens(rule: &Label) =
         "the new rule {rule} may allow transfers that were denied before";
+    token_definition_changed(asset: Asset) =
+        "the token {asset} was removed, or its contract or decimals have changed";
     token_settings_loosened(asset: Asset) =
         "the token {asset} was added or reopened, or its `min_sweep` has changed";
     destination_added(label: &Label) =

@@ -85,9 +85,12 @@ crate::define_reasons! {
     zero_min_sweep(asset: Asset) =
         "the `min_sweep` of {asset} must be greater than zero";
     token_redefined(asset: Asset, id: &TokenId, decimals: u8) =
-        "{asset} must remain {id} with {decimals} decimals, because an admitted token can't be \
-         changed or removed",
+        "{asset} must remain {id} with {decimals} decimals, because an account or an open contract \
+         call uses it",
         next "To stop using it, set `closed = true`";
+    token_contract_replaced(asset: Asset) =
+        "the contract of {asset} can't be replaced in a single policy change",
+        next "Remove the token first, or admit the new contract under another name";
     rule_class_unknown(class: &Label) =
         "the class {class} is not defined in `compliance.clients`";
     permit_omits_higher_classes() =

@@ -568,3 +568,17 @@ fn users_can_revoke_an_allowance_themselves() {
     ledger.wait(3_600);
     approve(&mut ledger, 1, call(1, tokens::CONTRACT, revoke, &[("spender", ROUTER)]));
 }
+
+/// No account holds the token yet, but approvers have read an amount of it.
+#[test]
+fn an_open_call_keeps_the_decimals_of_its_values() {
+    const BUY: &str = "buy(uint256 {least in usdc})";
+    let mut ledger = TestLedger::with_officers();
+    tokens::admit(&mut ledger, "treasury");
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xc2)), |policy| {
+        policy.destinations.push(contract("router", ROUTER, &[BUY]));
+    });
+    ledger.wait(3_600);
+    approve(&mut ledger, CALL, call(CALL, ROUTER, BUY, &[("least", "80")]));
+    ledger.refused(propose(&ledger, POLICY, tokens::change_decimals), ErrorCode::PolicyInvalid);
+}

@@ -255,6 +255,47 @@ fn signers_refuse_a_token_that_was_closed_after_approval() {
     assert_eq!(total_and_locked(&ledger, token_account()).0, 1_005, "deposits are still credited");
 }
 
+fn remove_usdc(policy: &mut Policy) {
+    policy.tokens.0.remove(&usdc());
+    policy.rules.retain(|rule| !rule.scope.assets.contains(&usdc()));
+}
+
+pub(crate) fn change_decimals(policy: &mut Policy) {
+    policy.tokens.0.get_mut(&usdc()).unwrap().decimals = 18;
+}
+
+#[test]
+fn an_unused_token_can_be_corrected_or_removed_and_admitted_again() {
+    let mut ledger = ledger_with_usdc();
+    let original = ledger.state.tokens();
+    let replacement = policy::propose(&ledger, proposal_id(1), |policy| {
+        policy.tokens.0.get_mut(&usdc()).unwrap().id = "erc20:0xcd".parse().unwrap();
+    });
+    ledger.refused(replacement, ErrorCode::PolicyInvalid);
+    enact(&mut ledger, proposal_id(1), change_decimals);
+    assert_eq!(ledger.state.tokens().decimals(usdc()), Some(18));
+    enact(&mut ledger, proposal_id(2), remove_usdc);
+    assert!(ledger.state.tokens().is_empty());
+    enact(&mut ledger, proposal_id(3), |policy| policy.tokens = original);
+    receive(&mut ledger, 9, 1_000);
+    assert_eq!(total_and_locked(&ledger, token_account()).0, 1_000);
+}
+
+#[test]
+fn a_deposit_makes_a_token_permanent_even_during_the_veto_period() {
+    for change in [remove_usdc, change_decimals] {
+        let mut ledger = ledger_with_usdc();
+        let proposal = proposal_id(1);
+        ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
+        ledger.approve(proposal, &[ANN, CAT]);
+        let (deposit, seen) = token_deposit(9, 1_000);
+        ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        ledger.execute(Command::EnactProposal { proposal }).unwrap();
+        assert_eq!(ledger.state.tokens().decimals(usdc()), Some(6), "the change is void");
+        ledger.refused(policy::propose(&ledger, proposal_id(2), change), ErrorCode::PolicyInvalid);
+    }
+}
+
 /// Reconciliation has found less of the token on chain than the ledger records.
 #[test]
 fn a_token_is_not_credited_while_its_wallet_has_a_shortfall() {

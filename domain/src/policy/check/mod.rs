@@ -12,7 +12,7 @@ use super::{
     Requirement, Scope, Threshold, TimeSpan,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Reason, Refusal, State, Token, approval_message, reasons};
+use crate::{Asset, ErrorCode, Network, Reason, Refusal, State, approval_message, reasons};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -280,17 +280,19 @@ impl Policy {
         Ok(())
     }
 
-    /// Checks that every token of the `old` policy keeps its ID and decimals, because earlier log
-    /// entries refer to it.
-    pub(crate) fn check_keeps_tokens(&self, old: &Self) -> Result<(), Refusal> {
-        let is_kept = |(asset, was): &(&Asset, &Token)| {
-            let now = self.tokens.0.get(*asset);
-            now.is_some_and(|now| now.id == was.id && now.decimals == was.decimals)
-        };
-        match old.tokens.0.iter().find(|token| !is_kept(token)) {
-            None => Ok(()),
-            Some((asset, was)) => invalid(reasons::token_redefined(*asset, &was.id, was.decimals)),
+    /// Checks that every token in use keeps its contract and decimals. An unused one can be removed,
+    /// or have its decimals corrected.
+    pub(crate) fn check_keeps_tokens(&self, state: &State) -> Result<(), Refusal> {
+        for (asset, was) in &state.policy()?.tokens.0 {
+            if !self.tokens.has_definition(*asset, was) && state.uses_token(*asset) {
+                return invalid(reasons::token_redefined(*asset, &was.id, was.decimals));
+            }
+            // A deposit scan that is under way would credit the old contract's tokens as the new one's.
+            if self.tokens.0.get(asset).is_some_and(|now| now.id != was.id) {
+                return invalid(reasons::token_contract_replaced(*asset));
+            }
         }
+        Ok(())
     }
 
     /// Checks that the client classes in a rule's scope exist, and that a lower class never allows

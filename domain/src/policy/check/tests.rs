@@ -122,27 +122,21 @@ fn a_collection_is_admitted_as_a_whole() {
     }
 }
 
-/// A token can't be removed, and its contract and decimals can't change. Closing it counts as
-/// tightening.
 #[test]
-fn an_admitted_token_can_only_be_closed() {
+fn an_officer_can_only_close_a_token() {
     let mut old = valid_policy();
     let usdc = admit(&mut old, "usdc", "0xab");
     let after = |change: &dyn Fn(&mut crate::Token)| {
         let mut next = old.clone();
         change(next.tokens.0.get_mut(&usdc).expect("admitted"));
-        (next.check_keeps_tokens(&old).is_ok(), next.tightens(&old).is_ok())
+        next.tightens(&old).is_ok()
     };
-    assert_eq!(
-        after(&|token| token.closed = true),
-        (true, true),
-        "an officer can close it at once"
-    );
-    assert_eq!(after(&|token| token.min_sweep = Amount::ZERO), (true, false));
-    assert!(!after(&|token| token.decimals = 7).0);
-    assert!(!after(&|token| token.id = "erc20:0xcd".parse().expect("an id")).0);
+    assert!(after(&|token| token.closed = true));
+    assert!(!after(&|token| token.min_sweep = Amount::ZERO));
+    assert!(!after(&|token| token.decimals = 7));
+    assert!(!after(&|token| token.id = "erc20:0xcd".parse().expect("an id")));
     let gone = valid_policy();
-    assert!(gone.check_keeps_tokens(&old).is_err());
+    assert!(gone.tightens(&old).is_err(), "only a quorum removes one");
     assert!(old.tightens(&gone).is_err(), "only a quorum admits one");
 }
 

@@ -58,12 +58,16 @@ impl Policy {
         Ok(())
     }
 
-    /// Compares everything except the rules. Tokens can't be removed or redefined, because
-    /// `ActiveGovernance::check_next_policy` calls [`Self::check_keeps_tokens`] for every new
-    /// policy.
+    /// Compares everything except the rules.
     fn settings_tighten(&self, old: &Self) -> Result<(), Refusal> {
         self.allowlist_tightens(old)?;
         self.networks_tighten(old)?;
+        // Only a proposal checks that the token is unused.
+        for (asset, was) in &old.tokens.0 {
+            if !self.tokens.has_definition(*asset, was) {
+                return refuse_loosening(reasons::token_definition_changed(*asset));
+            }
+        }
         let is_looser = |(asset, now): &(&Asset, &Token)| {
             let was = old.tokens.0.get(*asset);
             // What a rotation leaves behind can still be withdrawn from the rotated wallet, so a

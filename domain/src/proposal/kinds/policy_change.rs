@@ -17,6 +17,7 @@ impl ProposalAction for Policy {
         let changed = PolicyChanged { proposal: approved.id, policy: self.clone() };
         let events = state.decide_governance(Command::EnactPolicy(changed))?;
         self.check_keeps_networks(state)?;
+        self.check_keeps_tokens(state)?;
         if state.may_have_real_funds() {
             state.governance.in_force()?.quorums.check_order(self)?;
         }

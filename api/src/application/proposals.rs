@@ -95,10 +95,33 @@ impl Application {
         subject: Subject,
         expires_in_s: Option<u64>,
     ) -> Result<ProposalId, ApiError> {
+        let (proposal, command) = self.propose_command(caller, subject, expires_in_s);
+        self.create(caller, idempotency, command, proposal).await
+    }
+
+    /// Fails as `POST /api/v1/approvals` would for `subject`, and records nothing. This performs no
+    /// authorization check.
+    pub async fn preview_proposal(
+        &self,
+        caller: &Caller,
+        subject: Subject,
+    ) -> Result<(), ApiError> {
+        let subject = self.complete(subject).await?;
+        let (_, command) = self.propose_command(caller, subject, None);
+        self.require_node_for(&command).await?;
+        self.bus().dry_run(command)?;
+        Ok(())
+    }
+
+    fn propose_command(
+        &self,
+        caller: &Caller,
+        subject: Subject,
+        expires_in_s: Option<u64>,
+    ) -> (ProposalId, Command) {
         let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let expires_at = self.expiry(expires_in_s);
-        let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
-        self.create(caller, idempotency, command, proposal).await
+        (proposal, Command::Propose { proposal, subject, initiator: caller.user, expires_at })
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the

@@ -129,6 +129,14 @@ fn recovery_operations() -> [Operation; 2] {
     ]
 }
 
+/// A new order that is ready for the command bus.
+struct PreparedOrder {
+    command: Command,
+    transfer: TransferId,
+    max_fee: Amount,
+    estimate: FeeEstimate,
+}
+
 impl Application {
     /// Builds the part of the intent that needs neither the policy nor a node, and returns it with
     /// the invoice's amount, if there is one. Fails only for an order that can't be blocked either.
@@ -213,7 +221,13 @@ impl Application {
                 let estimate = FeeEstimate::Unknown(reasons::order_already_placed());
                 (original.max_fee, estimate, original.events)
             }
-            None => self.dry_run(caller, &order).await?,
+            None => match self.dry_run(caller, &order).await {
+                Err(ApiError::Refused(refusal)) => {
+                    self.check_blockable(caller, &order, refusal.clone()).await?;
+                    return Err(refusal.into());
+                }
+                decided => decided?,
+            },
         };
         let presenter = self.presenter(caller).await;
         let (fee, fee_unknown_reason) = match estimate {
@@ -252,12 +266,35 @@ impl Application {
         caller: &Caller,
         order: &WithdrawalOrder,
     ) -> Result<(Amount, FeeEstimate, Vec<(Stream, Event)>), ApiError> {
+        let PreparedOrder { command, max_fee, estimate, .. } =
+            self.prepare_order(caller, order).await?;
+        Ok((max_fee, estimate, self.bus().dry_run(command)?))
+    }
+
+    /// Runs every check that precedes the command bus, for both a request and its preview.
+    async fn prepare_order(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+    ) -> Result<PreparedOrder, ApiError> {
         let intent = self.intent(caller, order).await?;
-        let max_fee = intent.max_fee;
+        let (transfer, max_fee) = (intent.transfer, intent.max_fee);
         let command = self.request_command(caller, order, intent);
         let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
-        let now = self.bus().now();
-        Ok((max_fee, estimate, self.bus().read(|state| decide(state, command, now))?))
+        Ok(PreparedOrder { command, transfer, max_fee, estimate })
+    }
+
+    /// Fails if the log couldn't record the order as blocked. A request then gets that error
+    /// instead of `refusal`, so its preview must too.
+    pub(super) async fn check_blockable(
+        &self,
+        caller: &Caller,
+        order: &WithdrawalOrder,
+        refusal: Refusal,
+    ) -> Result<(), ApiError> {
+        let blocked = self.blocked_withdrawal(caller, order, refusal).await?;
+        self.bus().dry_run(Command::BlockTransfer(blocked))?;
+        Ok(())
     }
 
     /// Returns the command that places an order.
@@ -361,10 +398,7 @@ impl Application {
         } else if let Some(original) = self.original_withdrawal(order).await? {
             return original.into_outcome();
         } else {
-            let intent = self.intent(caller, order).await?;
-            let transfer = intent.transfer;
-            let command = self.request_command(caller, order, intent);
-            check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
+            let PreparedOrder { command, transfer, .. } = self.prepare_order(caller, order).await?;
             *is_counted = true;
             self.execute(caller, idempotency, command, json!(transfer)).await?
         };

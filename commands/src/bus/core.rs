@@ -102,6 +102,20 @@ impl Core {
         self.clock.now().max(self.state.time)
     }
 
+    /// Validates a command against every rule, and returns its events.
+    pub(super) fn decide(
+        &self,
+        command: &mut Command,
+        now: Timestamp,
+    ) -> Result<Vec<(Stream, Event)>, Refusal> {
+        // A reason can come from a signer or a node, which must not be able to block the command by
+        // making it too long.
+        if let Some(reason) = command.reason_mut() {
+            *reason = reason.clone().truncated_for_log();
+        }
+        strongroom_chains::admit(&self.state, command, now)
+    }
+
     /// Decides a request and applies the resulting entry before it is durable. Returns the outcome
     /// and, if anything must be stored, the append.
     pub(super) fn prepare(
@@ -116,14 +130,9 @@ impl Core {
             return Err(CommandError::Unavailable { reason: reason.to_owned() });
         }
         let Request { mut command, actor, idempotency, subject } = request;
-        // A reason can come from a signer or a node, which must not be able to block the command by
-        // making it too long.
-        if let Some(reason) = command.reason_mut() {
-            *reason = reason.clone().truncated_for_log();
-        }
         let now = self.now();
         let mut outcome = Outcome { subject, events: Vec::new(), refusal: None, position: None };
-        let decided = strongroom_chains::admit(&self.state, &command, now);
+        let decided = self.decide(&mut command, now);
         let events = decided.unwrap_or_else(|refusal| {
             outcome.refusal = Some(refusal);
             Vec::new()

@@ -35,7 +35,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
+    Actor, Command, ErrorCode, Event, ProposalId, Refusal, State, Stream, Timestamp, UserId,
     approval_message::{self, Vote},
     proposal_context,
 };
@@ -130,6 +130,14 @@ impl Bus {
     pub fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         let core = self.lock();
         READING.with_borrow_mut(|()| look(&core.state))
+    }
+
+    /// Returns the events or the refusal that executing `command` would produce now, and records
+    /// nothing. Previews must use this, because `decide` alone omits the chain-specific rules.
+    #[track_caller]
+    pub fn dry_run(&self, mut command: Command) -> Result<Vec<(Stream, Event)>, Refusal> {
+        let core = self.lock();
+        core.decide(&mut command, core.now())
     }
 
     /// Reads the state if all of its entries are durable, and returns `None` otherwise.

@@ -11,7 +11,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, Reason, Refusal,
-    State, Timestamp, UserId, WalletId, decide, evaluate_policy,
+    State, Timestamp, UserId, WalletId, evaluate_policy,
     policy::{PolicyRule, RuleEffect},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
@@ -66,7 +66,7 @@ pub async fn check_payment(
     request: &Command,
 ) -> Result<FeeEstimate, Refusal> {
     let now = bus.now();
-    let events = bus.read(|state| decide(state, request.clone(), now)).unwrap_or_default();
+    let events = bus.dry_run(request.clone()).unwrap_or_default();
     let transfer = events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         requested.decision.allowed().is_ok().then(|| TransferRequest::requested(requested, now))

@@ -29,6 +29,7 @@ use strongroom_domain::{
     Asset, Network,
     governance::ActiveGovernance,
     policy::{Destination, Policy},
+    proposal::Subject,
 };
 
 use crate::{
@@ -262,15 +263,25 @@ impl Submission {
         changes: &[ChangeLine],
     ) -> Result<Self, ApiError> {
         let Draft { in_force, policy, .. } = draft;
-        let refusal = governance.check_next_policy(policy).err();
-        let (warnings, known_warnings) = review::warnings(context, governance, draft, changes);
+        let mut refusal = proposal_refusal(context, governance, policy).await;
+        let (mut warnings, known_warnings) = review::warnings(context, governance, draft, changes);
+        let only_tightens = policy.tightens(in_force).is_ok();
+        // What prevents only a proposal must not keep a security officer from applying the draft.
+        if only_tightens
+            && context.may("tighten_policy")
+            && governance.check_next_policy(policy).is_ok()
+            && let Some(text) = refusal.take()
+        {
+            let subject = "It can be applied now, but not submitted for approval".to_owned();
+            warnings.push(DraftWarning { subject, text });
+        }
         let quorum: Vec<_> = governance.quorums.policy.iter().map(ToString::to_string).collect();
         let wait = |seconds: u64| (seconds > 0).then(|| time_span(seconds));
         let adds_destination = changes.iter().any(|change| {
             matches!(change.part, PolicyPart::Destination(..)) && change.after.is_some()
         });
         Ok(Self {
-            refusal: refusal.map(|refusal| review::explain(context, &refusal.reason)),
+            refusal,
             warnings,
             known_warnings,
             differences: differences(context, in_force, policy),
@@ -278,13 +289,32 @@ impl Submission {
             quorum: quorum.join(" and "),
             veto_period: wait(governance.quorums.policy_delay_s),
             cooling_off: wait(policy.cooling_off_s()).filter(|_| adds_destination),
-            only_tightens: policy.tightens(in_force).is_ok(),
+            only_tightens,
             has_rival: undecided_changes(context)
                 .await?
                 .iter()
                 .any(|row| is_based_on(row, in_force)),
         })
     }
+}
+
+/// Returns why the API would refuse the user's proposal of `policy`. For a user who may not propose
+/// one, it only validates the policy, so that readers cause no requests to the nodes.
+async fn proposal_refusal(
+    context: &PageContext,
+    governance: &ActiveGovernance,
+    policy: &Policy,
+) -> Option<String> {
+    let error = if may_edit(context) {
+        let subject = Subject::PolicyChange(policy.clone());
+        context.application.preview_proposal(&context.caller, subject).await.err()?
+    } else {
+        ApiError::from(governance.check_next_policy(policy).err()?)
+    };
+    Some(match error.refusal() {
+        Some(refusal) => review::explain(context, &refusal.reason),
+        None => error.to_string(),
+    })
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use strongroom_domain::{AccountId, ClientId};
 use tokio::time::timeout;
 
-use super::{MirrorLink, link::Claim};
+use super::{MirrorLink, link::Claim, orders::any_refusal};
 use crate::application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json};
 
 /// How long a read waits for the server's `unverified` values before it responds without them.
@@ -68,7 +68,11 @@ impl Application {
         call: Call<Vec<u8>>,
     ) -> Result<Value, ApiError> {
         if operation.method == "POST" {
-            self.withdrawal_order(&call.caller, read_json(&call.request)?)?;
+            let order = self.withdrawal_order(&call.caller, read_json(&call.request)?)?;
+            // The mirror makes these checks itself before it forwards an order.
+            if self.original_withdrawal(&order).await?.is_none() {
+                self.check_blockable(&call.caller, &order, any_refusal()).await?;
+            }
             let post = (call.idempotency.key(), &read_json(&call.request)?);
             return Claim::fetch(&link.custody, operation.path, Some(post)).await.result;
         }

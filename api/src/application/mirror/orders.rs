@@ -6,7 +6,7 @@
 
 use serde_json::{Value, json};
 use strongroom_api_types::CreateBookTransfer;
-use strongroom_domain::{AccountId, Amount, Command, ErrorCode, Refusal, decide};
+use strongroom_domain::{AccountId, Amount, Command, ErrorCode, Refusal};
 use strongroom_projections::{BOOK_TRANSFERS, TRANSFERS};
 use uuid::Uuid;
 
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Returns a stand-in for whatever refusal the custody server may record.
-fn any_refusal() -> Refusal {
+pub(super) fn any_refusal() -> Refusal {
     Refusal::new(ErrorCode::Policy, reasons::order_not_in_log())
 }
 
@@ -69,8 +69,7 @@ impl Application {
         block: Command,
         pinned: Value,
     ) -> Result<ApiError, ApiError> {
-        let now = self.bus().now();
-        if let Err(refusal) = self.bus().read(|state| decide(state, block, now)) {
+        if let Err(refusal) = self.bus().dry_run(block) {
             return Ok(refusal.into());
         }
         let (Value::Object(mut body), Value::Object(pinned)) = (write.body.clone(), pinned) else {

@@ -32,6 +32,7 @@ mod orders;
 mod pages;
 mod policy_cli;
 mod policy_editor;
+mod previews;
 mod problems;
 mod proofs;
 mod reasons;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use strongroom_api::rest::encoded;
 
 use crate::{
+    admission::{TOKEN, stub_node},
     home::{Running, ServerHome},
     rescan::until,
 };
@@ -87,5 +88,22 @@ async fn a_gas_station_is_added_edited_and_removed() {
     assert!(open(&home, &server, form).await.contains(removal));
     enact(&home, &server, &open(&home, &server, removal).await).await;
     assert!(!open(&home, &server, form).await.contains(removal));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_draft_is_checked_like_its_proposal() {
+    let home = ServerHome::new();
+    let server = home.serve_with(&stub_node("ethereum-dev").await).await;
+    let add_token = async |decimals: u8| {
+        let token = format!("network=ethereum-dev&symbol=USDX&standard=erc20&contract={TOKEN}");
+        save(&home, &server, "add=token", &format!("{token}&decimals={decimals}&min_sweep=1")).await
+    };
+    let page = add_token(2).await;
+    assert!(page.contains("but 6 on chain") && !page.contains("Submit for approval"), "{page}");
+    enact(&home, &server, &add_token(6).await).await;
+
+    let removal = open(&home, &server, "remove=token:ethereum-dev/usdx").await;
+    assert!(enact(&home, &server, &removal).await["tokens"]["ethereum-dev/usdx"].is_null());
     server.stop().await;
 }

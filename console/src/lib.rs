@@ -90,6 +90,7 @@ mod worth;
 
 pub use address::{offers, serve_own_sections};
 pub use frame::finish_pages;
+pub use strongroom_projections::fold_for_search;
 
 use axum::{Router, routing::get};
 use strongroom_api::rest::Shared;

@@ -13,7 +13,9 @@ use strongroom_domain::{
     call::{Call, CallParameter, Function},
     policy::Destination,
 };
-use strongroom_projections::{ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS};
+use strongroom_projections::{
+    ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS, fold_for_search,
+};
 use uuid::Uuid;
 
 use crate::{
@@ -226,9 +228,9 @@ fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, ClientLo
     if let Ok(id) = text.parse::<ClientId>() {
         return Ok(Some(id.to_string()));
     }
-    let part = text.to_lowercase();
+    let part = fold_for_search(text);
     let matches: Vec<_> =
-        clients.iter().filter(|client| client.name.to_lowercase().contains(&part)).collect();
+        clients.iter().filter(|client| fold_for_search(&client.name).contains(&part)).collect();
     match matches.as_slice() {
         [client] => Ok(Some(client.id.clone())),
         [] => Err(ClientLookupError::NotFound),

@@ -12,7 +12,7 @@ use strongroom_domain::{
     proposal::Subject,
     wallet::Tier,
 };
-use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
+use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row, fold_for_search};
 
 use crate::{
     approvals::approval_count,
@@ -112,10 +112,10 @@ impl RuleFilter {
                 && limited_asset(rule).is_none_or(|limited| limited == asset)
                 && !matches!(&rule.effect, RuleEffect::MaxFee(fee) if fee.asset != fee_asset)
         };
-        let text = format!("{} {}", rule.id, summary.sentence()).to_lowercase();
+        let text = fold_for_search(&format!("{} {}", rule.id, summary.sentence()));
         has_tier
             && self.asset.parse().ok().is_none_or(has_asset)
-            && text.contains(&self.q.trim().to_lowercase())
+            && text.contains(&fold_for_search(self.q.trim()))
     }
 }
 

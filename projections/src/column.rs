@@ -39,8 +39,8 @@ pub struct Column {
 /// How a search or a date range finds rows by a column.
 #[derive(Clone, Copy)]
 pub enum Lookup {
-    /// By case-insensitive substring. A query of one or two characters matches only a prefix, and
-    /// only if the column is sortable.
+    /// By substring, ignoring case and diacritics. A query of one or two characters matches only a
+    /// prefix, and only if the column is sortable.
     Part,
     /// By the full ID, or by its last eight characters, which the console displays.
     ShortId,

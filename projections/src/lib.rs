@@ -52,6 +52,7 @@ mod changes;
 mod column;
 mod error;
 pub mod evidence;
+mod folding;
 mod objects;
 mod period;
 mod projection;
@@ -68,6 +69,7 @@ mod view;
 pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
 pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
+pub use folding::fold_for_search;
 pub use objects::*;
 pub use period::{
     AssetHistory, DateRange, IntradayHistory, PeriodSummary, PolicyVersion, RollForward,

@@ -105,6 +105,10 @@ impl Projection {
             let not_null = if column.required { " NOT NULL" } else { "" };
             let _ = write!(sql, ", [{}] {kind}{not_null}", column.name);
         }
+        // These come last, because the declared columns are read by index.
+        for name in stored().filter_map(search::folded_column) {
+            let _ = write!(sql, ", [{name}] TEXT");
+        }
         if self.key != ["position"] {
             let _ = write!(sql, ", UNIQUE ([{}])", self.key.join("], ["));
         }
@@ -239,7 +243,7 @@ impl<'a> Rows<'a> {
             record_change(self, object, &Row(identity.collect()), None, false)?;
             row = joined(row, self.version_columns());
         }
-        let (names, values): (Vec<_>, Vec<_>) = self.projection.cells(row)?.into_iter().unzip();
+        let (names, values) = search::with_folded(self.projection, self.projection.cells(row)?);
         let sql = format!(
             "INSERT INTO [{}] (position, [{}]) VALUES (?{})",
             self.projection.name,
@@ -280,7 +284,7 @@ impl<'a> Rows<'a> {
         {
             cells.extend(self.projection.cells(self.version_columns())?);
         }
-        let (names, mut values): (Vec<_>, Vec<_>) = cells.into_iter().unzip();
+        let (names, mut values) = search::with_folded(self.projection, cells);
         let name = self.projection.name;
         let condition = self.projection.key_condition();
         let sql = format!("UPDATE [{name}] SET [{}] = ? WHERE {condition}", names.join("] = ?, ["));

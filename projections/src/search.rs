@@ -3,10 +3,10 @@
 
 use crate::{
     ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Projection, Row,
-    SIGNERS, TRANSFERS, View, WALLETS, error::QueryError,
+    SIGNERS, TRANSFERS, View, WALLETS, error::QueryError, fold_for_search,
 };
 use rusqlite::{params_from_iter, types::Value as Cell};
-use std::collections::BTreeSet;
+use std::{borrow::Cow, collections::BTreeSet};
 use strongroom_domain::ClientId;
 
 /// The number of trailing characters of an ID that the console displays.
@@ -31,6 +31,35 @@ static BY_TEXT: [(&Projection, &str); 5] = [
     (&TRANSFERS, "SELECT [transaction] FROM transfers WHERE destination = ?1 ORDER BY row DESC"),
 ];
 
+/// Returns the name of the undeclared column that holds a text's [folded form](fold_for_search), if
+/// searches need it. It is null for ASCII text, which SQLite can fold itself.
+pub(crate) fn folded_column(column: &Column) -> Option<String> {
+    matches!(column.lookup, Some(Lookup::Part)).then(|| format!("{}_folded", column.name))
+}
+
+/// Returns the names and values to write: those of `cells`, and of each one's [`folded_column`].
+pub(crate) fn with_folded(
+    projection: &Projection,
+    cells: Vec<(&'static str, Cell)>,
+) -> (Vec<Cow<'static, str>>, Vec<Cell>) {
+    let (mut names, mut values) = (Vec::new(), Vec::new());
+    for (name, cell) in cells {
+        if let Some(folded_name) = projection.column(name).and_then(folded_column) {
+            names.push(Cow::Owned(folded_name));
+            if let Cell::Text(text) = &cell
+                && !text.is_ascii()
+            {
+                values.push(Cell::Text(fold_for_search(text)));
+            } else {
+                values.push(Cell::Null);
+            }
+        }
+        names.push(Cow::Borrowed(name));
+        values.push(cell);
+    }
+    (names, values)
+}
+
 /// Returns the SQL that creates the index for a column's lookup, if it needs one of its own.
 pub(crate) fn create_index(table: &str, column: &Column) -> String {
     let name = column.name;
@@ -43,14 +72,16 @@ pub(crate) fn create_index(table: &str, column: &Column) -> String {
         Some(Lookup::Part) => {
             let parts = format!("{table}_{name}_parts");
             let add = format!(
-                "INSERT INTO {parts} (rowid, text) SELECT new.row, new.[{name}] WHERE new.[{name}] NOT NULL;"
+                "INSERT INTO {parts} (rowid, text)
+                 SELECT new.row, ifnull(new.{name}_folded, new.[{name}]) WHERE new.[{name}] NOT NULL;"
             );
             let remove = format!(
                 "INSERT INTO {parts} ({parts}, rowid, text)
-                 SELECT 'delete', old.row, old.[{name}] WHERE old.[{name}] NOT NULL;"
+                 SELECT 'delete', old.row, ifnull(old.{name}_folded, old.[{name}]) WHERE old.[{name}] NOT NULL;"
             );
             format!(
                 "CREATE VIRTUAL TABLE {parts} USING fts5(text, content='', columnsize=0, tokenize='trigram');
+                 CREATE INDEX {table}_by_{name}_folded ON [{table}] ({name}_folded) WHERE {name}_folded NOT NULL;
                  CREATE TRIGGER {parts}_add AFTER INSERT ON [{table}] BEGIN {add} END;
                  CREATE TRIGGER {parts}_remove AFTER DELETE ON [{table}] BEGIN {remove} END;
                  CREATE TRIGGER {parts}_change AFTER UPDATE OF [{name}] ON [{table}] BEGIN {remove} {add} END;\n"
@@ -82,26 +113,30 @@ fn text_matches(projection: &Projection, column: &Column, text: &str) -> Vec<Tex
         values,
     };
     let cell = || Cell::Text(text.to_owned());
-    let length = text.chars().count();
+    let folded = fold_for_search(text);
+    let has_trigrams =
+        folded.chars().count() >= MIN_PART_LENGTH && text.chars().count() <= MAX_PART_LENGTH;
     match column.lookup {
         // SQLite would truncate the string at a NUL, and no stored value contains one.
-        _ if text.is_empty() || text.contains('\0') => Vec::new(),
+        _ if folded.is_empty() || text.contains('\0') => Vec::new(),
         // Quoting prevents the string from being parsed as FTS5 operators.
-        Some(Lookup::Part) if (MIN_PART_LENGTH..=MAX_PART_LENGTH).contains(&length) => {
+        Some(Lookup::Part) if has_trigrams => {
             vec![TextMatch {
                 query: format!(
                     r#"SELECT rowid FROM {table}_{name}_parts
                    WHERE text MATCH '"' || replace(?, '"', '""') || '"' ORDER BY rowid DESC"#
                 ),
-                condition: format!("instr(lower([{name}]), lower(?))"),
-                values: vec![cell()],
+                condition: format!("instr(ifnull({name}_folded, lower([{name}])), ?)"),
+                values: vec![Cell::Text(folded)],
             }]
         }
         // Must use the same expression as the label's index, or SQLite scans the whole table.
         Some(Lookup::Part) if column.sortable => {
-            let key = column.sort_key(&format!("[{name}]"));
-            let end = Cell::Text(format!("{text}{}", char::MAX));
-            vec![by_condition(format!("{key} >= lower(?) AND {key} < lower(?)"), vec![cell(), end])]
+            let keys = [column.sort_key(&format!("[{name}]")), format!("{name}_folded")];
+            let end = Cell::Text(format!("{folded}{}", char::MAX));
+            let bounds = [Cell::Text(folded), end];
+            keys.map(|key| by_condition(format!("{key} >= ? AND {key} < ?"), bounds.to_vec()))
+                .into()
         }
         Some(Lookup::ShortId) => {
             let id = Cell::Text(text.trim_start_matches(['…', '.']).to_ascii_lowercase());
@@ -284,7 +319,7 @@ mod tests {
             "INSERT INTO clients (position, client, label, created_at, status, updated_at, log_position)
              VALUES (1, '00000000-0000-4000-8000-00000a7f3c21', 'Former', '', '', '', 1),
                     (2, 'b', 'Other', '', '', '', 2);
-             UPDATE clients SET label = 'Müller & Söhne' WHERE position = 1",
+             UPDATE clients SET label = 'Müller & Söhne', label_folded = 'muller & sohne' WHERE position = 1",
         )
         .unwrap();
         let view = View::new(&db);
@@ -293,7 +328,7 @@ mod tests {
             let condition = format!(" WHERE TRUE{}", narrowing.sql);
             view.select(&CLIENTS, &condition, narrowing.values).unwrap().len()
         };
-        for text in ["LLER &", "mü", "…0A7F3C21"] {
+        for text in ["LLER &", "muller", "MÜLLER", "mü", "MU", "…0A7F3C21"] {
             assert_eq!([count(text, 10), count(text, 1)], [1, 1], "{text}");
         }
         assert_eq!(view.search("SÖHNE", None, 10).unwrap().len(), 1);

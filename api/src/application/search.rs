@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use strongroom_chains::parse_address;
 use strongroom_domain::{Network, policy::Destination};
+use strongroom_projections::fold_for_search;
 
 use super::{
     ApiError, Application, Call, Caller, Operation, details::key_column, operation::get_with_query,
@@ -78,8 +79,8 @@ impl Application {
     /// Searches the allowlist of the current policy.
     fn destinations(&self, texts: &[String]) -> Vec<views::SearchResult> {
         let is_meant = |destination: &&Destination| {
-            let label = destination.label.to_string().to_lowercase();
-            let is_part = |text: &String| label.contains(&text.to_lowercase());
+            let label = fold_for_search(destination.label.as_str());
+            let is_part = |text: &String| label.contains(&fold_for_search(text));
             texts.iter().any(|text| {
                 !text.is_empty() && (is_part(text) || destination.address.as_str() == text)
             })

@@ -11,7 +11,7 @@ use strongroom_domain::{
     screening::ScreeningCheck,
     wallet::Tier,
 };
-use strongroom_projections::{CLIENTS, Filter, WALLETS};
+use strongroom_projections::{CLIENTS, Filter, WALLETS, fold_for_search};
 
 use super::{
     form::{
@@ -82,11 +82,12 @@ impl Condition {
         if text.is_empty() {
             return Ok(());
         }
-        let part = text.to_lowercase();
+        let part = fold_for_search(text);
         let mut found: Vec<_> = self.choices.iter().filter(|own| own.words == text).collect();
         if found.is_empty() {
-            found
-                .extend(self.choices.iter().filter(|own| own.words.to_lowercase().contains(&part)));
+            found.extend(
+                self.choices.iter().filter(|own| fold_for_search(&own.words).contains(&part)),
+            );
         }
         let [choice] = found.as_slice() else {
             let count = if found.is_empty() { "no" } else { "more than one" };

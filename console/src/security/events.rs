@@ -11,7 +11,9 @@ use strongroom_api::{
     rest::{Problem, csv_cell},
 };
 use strongroom_domain::{Date, Timestamp};
-use strongroom_projections::{Filter, PAGE_LIMIT, Page as RowRange, Row, SECURITY_EVENTS};
+use strongroom_projections::{
+    Filter, PAGE_LIMIT, Page as RowRange, Row, SECURITY_EVENTS, fold_for_search,
+};
 
 use super::describe::{self, SecurityEvent};
 use crate::{
@@ -78,10 +80,10 @@ impl EventQuery {
     }
 
     fn matches(&self, event: &SecurityEvent) -> bool {
-        let wanted = self.q.trim().to_lowercase();
+        let wanted = fold_for_search(self.q.trim());
         let texts = [&event.title, &event.detail, &event.actor, &event.address];
         (self.severity.is_empty() || self.severity == event.severity)
-            && texts.iter().any(|text| text.to_lowercase().contains(&wanted))
+            && texts.iter().any(|text| fold_for_search(text).contains(&wanted))
     }
 
     fn next(&self, after: Option<u64>, before: Timestamp) -> String {

@@ -75,7 +75,7 @@ use crate::Projection;
 ///
 /// Increment it whenever you add a projection or change its stored columns or `apply` function, so
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
-pub const FORMAT: i32 = 39;
+pub const FORMAT: i32 = 40;
 
 /// Every projection, in the order in which events are applied. The server,
 /// `strongroom-replay rebuild` and `strongroom-replay compare` all use this list.

@@ -7,7 +7,7 @@ use askama::Template;
 use axum::extract::{Path, Query};
 use serde::Deserialize;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_console::{escape::Markup, format, frame::Page};
+use strongroom_console::{escape::Markup, fold_for_search, format, frame::Page};
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, UserId, clients::ClientStatus,
     labels::LabelTarget, policy::Label, subjects::Purpose,
@@ -65,10 +65,10 @@ fn search(state: &State, text: &str) -> Vec<ClientId> {
     }
     let external_id = Label::try_from(text.to_owned()).ok();
     let exact = external_id.map(|id| ClientId::derive(&id)).filter(|id| is_known(state, *id));
-    let text = text.to_lowercase();
+    let text = fold_for_search(text);
     let labeled = state.labels.all().filter_map(|(target, label)| {
         let LabelTarget::Client(id) = target else { return None };
-        (Some(id) != exact && label.as_str().to_lowercase().contains(&text)).then_some(id)
+        (Some(id) != exact && fold_for_search(label.as_str()).contains(&text)).then_some(id)
     });
     exact.into_iter().chain(labeled).take(MAX_FOUND + 1).collect()
 }

@@ -362,3 +362,20 @@ async fn a_mistaken_field_is_named_and_changes_nothing() {
     assert_eq!(server.list(&ian, "/events?order=desc&limit=1").await, events);
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_client_is_found_without_its_diacritics() {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let client = server.create_client(&home, "user-1").await;
+    let labeled = format!("client-{}", client["id"].as_str().unwrap());
+    let body = json!({ "labeled": labeled, "label": "Müller GmbH" });
+    assert!(server.post(&ian, "/labels", "label", &body).await.status < 300);
+    for path in ["/clients?q=muller", "/clients?q=MU", "/search?text=M%C3%9CLLER"] {
+        let body = server.get(&ian, path).await.body;
+        let found = body.get("data").unwrap_or(&body).as_array().unwrap();
+        assert!(found.iter().any(|object| object["id"] == client["id"]), "{path}: {found:?}");
+    }
+    server.stop().await;
+}

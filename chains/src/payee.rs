@@ -13,6 +13,9 @@ use ::bitcoin::NetworkKind;
 use std::collections::BTreeSet;
 use strongroom_domain::{Address, Network};
 
+/// The length of the shortest Base58 address.
+const MIN_ADDRESS_LENGTH: usize = 26;
+
 /// The key, script or account that an address pays, regardless of encoding and network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Payee {
@@ -52,10 +55,27 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
     let lower = lower.strip_prefix("lightning:").unwrap_or(&lower);
     let is_unknown = matches!(error, AddressError::NotAnAddress { .. });
     let scheme = lower.split_once(':').map(|(scheme, _)| scheme);
-    if lower.contains('?') || Network::ALL.iter().any(|network| Some(network.name()) == scheme) {
+    if lower.contains('?')
+        || lower.contains("://")
+        || Network::ALL.iter().any(|network| Some(network.name()) == scheme)
+    {
         let right = "enter only the address or invoice in it".to_owned();
         return AddressError::NoAddress { description: "a payment link".to_owned(), right };
     }
+    let after_prefix = text.rsplit_once(':').map(|(_, rest)| rest);
+    // A CashAddr has a prefix of its own.
+    if is_unknown
+        && network_of(text.trim()).is_none()
+        && after_prefix.and_then(network_of).is_some()
+    {
+        let description = "an address with a prefix".to_owned();
+        let right =
+            "check that the prefix means this network, and enter only the address".to_owned();
+        return AddressError::NoAddress { description, right };
+    }
+    let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| lower.starts_with(prefix));
+    // A mistyped Base58 address can start with any letters, but is shorter.
+    let is_long = lower.len() > 100;
     // All but the last of these can look like an address or invoice with a bad checksum, so they
     // are checked regardless of the error.
     let names = [
@@ -64,16 +84,43 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
         (lower.contains('@'), "a Lightning address or one for e-mail"),
         (lower.contains('.'), "a name, which can lead to another address tomorrow"),
         (is_iban(text), "an IBAN, the number of a bank account"),
-        (is_unknown && lower.starts_with("lnbc"), "a Lightning invoice"),
+        (
+            has_prefix(&["ltcmweb1", "tmweb1"]),
+            "a Litecoin MWEB address, which Strongroom can't pay",
+        ),
+        (
+            is_long && has_prefix(&["sp1", "tsp1", "sprt1"]),
+            "a silent payment address (BIP 352), which Strongroom can't pay",
+        ),
+        (is_long && has_prefix(&["pm8t"]), "a payment code (BIP 47), which Strongroom can't pay"),
+        (is_long && has_prefix(&["lq1", "tlq1"]), "an address on Liquid"),
+        (is_long && matches!(lower.get(1..4), Some("pub" | "tub")), "an extended public key"),
+        (is_unknown && has_prefix(&["lnbc", "lntb"]), "a Lightning invoice"),
     ];
     let name = names.into_iter().find(|(matches, _)| *matches).map(|(_, name)| name.to_owned());
+    // Another network's Base58 address fails this network's checksum.
+    let may_be_foreign =
+        is_unknown || (error == AddressError::Checksum && text.contains(char::is_uppercase));
     let description = name.or_else(|| {
-        let mut networks = Network::ALL.into_iter().filter(|_| is_unknown);
-        let network = networks.find(|network| read(*network, text).is_some())?;
+        let network = may_be_foreign.then_some(text).and_then(network_of)?;
         Some(format!("an address on {network}"))
     });
-    let Some(description) = description else { return error };
+    let Some(description) = description else { return stray_character(text).unwrap_or(error) };
     AddressError::NoAddress { description, right: format!("ask the payee for {wanted}") }
+}
+
+/// Returns the first network on which `text` is an address.
+fn network_of(text: &str) -> Option<Network> {
+    Network::ALL.into_iter().find(|network| read(*network, text).is_some())
+}
+
+/// Reports the first character that no address has, such as whitespace or a look-alike letter.
+/// Short text is left alone, because it is more likely a name than a corrupt address.
+fn stray_character(text: &str) -> Option<AddressError> {
+    let error = text.parse::<Address>().err().filter(|_| text.len() >= MIN_ADDRESS_LENGTH)?;
+    // Invoices are longer than any address.
+    let is_length = matches!(error, strongroom_domain::AddressError::Length { .. });
+    (!is_length).then_some(AddressError::Text(error))
 }
 
 /// Returns whether `text` has the shape of an IBAN (ISO 13616): a country code, two check digits,
@@ -124,6 +171,46 @@ mod tests {
         let mistyped = bitcoin.replace("3t4", "3t5");
         let error = parse_address(Network::BITCOIN, &mistyped).unwrap_err().to_string();
         assert!(error.contains("mistyped"), "{error}");
+    }
+
+    #[test]
+    fn an_unsupported_kind_of_address_is_named() {
+        let long = |prefix: &str| format!("{prefix}{}", "q".repeat(112));
+        let solana = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
+        for (network, text, expected) in [
+            (Network::LITECOIN, long("ltcmweb1"), "MWEB"),
+            (Network::LITECOIN_REGTEST, long("tmweb1"), "MWEB"),
+            (Network::BITCOIN, long("sp1"), "silent payment"),
+            (Network::BITCOIN, long("PM8T"), "payment code"),
+            (Network::BITCOIN, long("zpub"), "extended public key"),
+            (Network::BITCOIN, solana.to_owned(), "an address on solana"),
+            (Network::ETHEREUM, format!("eth:0x{}", "12".repeat(20)), "with a prefix"),
+        ] {
+            let error = payable(network, &text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_stray_character_is_pointed_out() {
+        for (network, address) in [
+            (Network::BITCOIN, "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"),
+            (Network::ETHEREUM, "0x52908400098527886E0F7030069857D2E4169EE7"),
+            (Network::SOLANA, "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v"),
+            (Network::TRON, "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC"),
+            (Network::CARDANO, "addr1vyqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqkdl5mw"),
+        ] {
+            let (start, end) = address.split_at(9);
+            for (text, expected) in [
+                (format!(" {address}"), "(U+0020) at position 1"),
+                (format!("{address}\n"), "whitespace"),
+                (format!("{start}\u{200b}{end}"), "(U+200B) at position 10"),
+                (format!("{start}\u{430}{end}"), "position 10 (U+0430)"),
+            ] {
+                let error = payable(network, &text).unwrap_err().to_string();
+                assert!(error.contains(expected), "{text:?}: {error}");
+            }
+        }
     }
 
     fn forms(text: &str) -> Vec<String> {

@@ -3,7 +3,10 @@
 //! [`Address`] checks only length and character set. The `chains` crate checks that an address is
 //! valid on its network, and converts it to canonical form.
 
-use crate::reason::{IntoReasonParam, ReasonParam};
+use crate::{
+    policy::is_hidden,
+    reason::{IntoReasonParam, ReasonParam},
+};
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops::RangeInclusive, str::FromStr, sync::Arc};
 
@@ -15,14 +18,26 @@ use std::{fmt, ops::RangeInclusive, str::FromStr, sync::Arc};
 #[serde(try_from = "String", into = "String")]
 pub struct Address(Arc<str>);
 
-/// A string has the wrong length or characters for an [`Address`]. Holds the number of characters
-/// found.
+/// A string has the wrong length or characters for an [`Address`]. Positions start at 1.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "invalid address ({0} characters): expected 1 to 128 ASCII letters, digits, colons or \
-     underscores"
-)]
-pub struct AddressError(usize);
+pub enum AddressError {
+    /// The string is empty or too long, with `length` characters.
+    #[error("an address has 1 to 128 characters, but this has {length}: copy it again")]
+    Length { length: usize },
+    /// The character at `position`, with this `code_point`, is whitespace or invisible.
+    #[error(
+        "the address has whitespace or an invisible character (U+{code_point:04X}) at position \
+         {position}: remove it"
+    )]
+    Invisible { position: usize, code_point: u32 },
+    /// The character at `position`, with this `code_point`, is in no network's addresses.
+    #[error(
+        "no address has the character at position {position} (U+{code_point:04X}): copy the whole \
+         address again, without a link or other text around it"
+    )]
+    Character { position: usize, code_point: u32 },
+}
 
 impl Address {
     /// The allowlist wildcard, which matches every address on the network.
@@ -82,14 +97,19 @@ impl TryFrom<String> for Address {
     type Error = AddressError;
 
     fn try_from(text: String) -> Result<Self, AddressError> {
-        let is_length_valid = (1..=128).contains(&text.len());
         // CashAddr addresses contain a colon, and Cardano testnet addresses an underscore.
-        if is_length_valid
-            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b':' || b == b'_')
-        {
-            Ok(Self(text.into()))
-        } else {
-            Err(AddressError(text.chars().count()))
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == ':' || c == '_';
+        if let Some((character, position)) = text.chars().zip(1..).find(|(c, _)| !is_allowed(*c)) {
+            let code_point = u32::from(character);
+            return Err(if character == ' ' || is_hidden(character) {
+                AddressError::Invisible { position, code_point }
+            } else {
+                AddressError::Character { position, code_point }
+            });
+        }
+        match text.len() {
+            1..=128 => Ok(Self(text.into())),
+            length => Err(AddressError::Length { length }),
         }
     }
 }

@@ -201,7 +201,9 @@ impl FromStr for TokenId {
         if !(3..=8).contains(&standard.len()) || !standard.bytes().all(is_plain) {
             return Err(refuse());
         }
-        let contract = contract.parse().map_err(|_| refuse())?;
+        let contract = contract
+            .parse::<Address>()
+            .map_err(|error| TextError(format!("invalid token contract: {error}")))?;
         Ok(Self { standard: standard.to_owned(), contract })
     }
 }

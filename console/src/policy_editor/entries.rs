@@ -192,7 +192,7 @@ pub(super) fn save_token(
         }
         let id =
             format!("{}:{}", values.get("standard"), values.get("contract")).parse::<TokenId>();
-        let id = id.map_err(|_| invalid("enter the address of the token’s contract"))?;
+        let id = id.map_err(invalid)?;
         let id = parse_token(network, &id).map_err(invalid)?;
         (asset, id, values.parse_number("decimals", "Decimals")?)
     };

@@ -37,6 +37,7 @@
 
 mod abi;
 mod address_index;
+mod bisect;
 pub mod bitcoin_core;
 mod block_reader;
 pub mod cardano;

@@ -187,8 +187,18 @@ pub trait ChainNode: Any + Send + Sync {
     ///
     /// `since` must be at or below the height of the tip when the transaction was first broadcast
     /// or seen. Bitcoin nodes without a transaction index are searched from the tip down to 100
-    /// blocks below `since`.
+    /// blocks below `since`. If a search fails or is canceled, the next call continues it.
     fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus>;
+
+    /// Like [`Self::status`], but returns `None` instead of searching blocks.
+    fn indexed_status<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<TransactionStatus>> {
+        Box::pin(async move { self.status(id, 0).await.map(Some) })
+    }
+
+    /// Returns the `since` of [`Self::status`] for a transaction that was signed after `time`.
+    fn search_start(&self, _time: Timestamp) -> NodeFuture<'_, u64> {
+        Box::pin(async { Ok(0) })
+    }
 
     /// Returns why a transaction is pending, if it waits for something other than a block.
     fn waits_for<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {

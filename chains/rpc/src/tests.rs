@@ -13,6 +13,7 @@ mod expiry;
 mod failures;
 mod inspection;
 mod issuer_freezes;
+mod long_chains;
 mod rejections;
 mod stub;
 mod uniform_node;

@@ -38,6 +38,7 @@ mod block;
 mod fees;
 mod mempool;
 mod rejection;
+mod search;
 mod status;
 mod transaction;
 mod unspent;
@@ -56,7 +57,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
 use strongroom_domain::{
-    BlockHash, Bytes, Priority, Tokens, Txid,
+    BlockHash, Bytes, Priority, Timestamp, Tokens, Txid,
     deposit::BlockRef,
     wallet::{ConflictKey, OutPoint},
 };
@@ -69,6 +70,7 @@ pub struct BitcoinNode {
     chain: &'static Chain,
     /// The progress of [`ChainNode::look_up`].
     progress: ScanProgress,
+    searches: search::Searches,
 }
 
 impl BitcoinNode {
@@ -86,7 +88,12 @@ impl BitcoinNode {
         // A 32 MB block is about 300 MB of JSON at verbosity 2. A UTXO list can be as large,
         // because an attacker can send any number of small outputs to our addresses.
         rpc.body_limit = 512 * MIB;
-        Ok(Self { rpc, chain, progress: ScanProgress::default() })
+        Ok(Self {
+            rpc,
+            chain,
+            progress: ScanProgress::default(),
+            searches: search::Searches::default(),
+        })
     }
 
     /// Returns the tip of the best chain.
@@ -174,6 +181,14 @@ impl ChainNode for BitcoinNode {
 
     fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id, since))
+    }
+
+    fn indexed_status<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<TransactionStatus>> {
+        Box::pin(status::indexed(self, id))
+    }
+
+    fn search_start(&self, time: Timestamp) -> NodeFuture<'_, u64> {
+        Box::pin(self.height_at(time))
     }
 
     fn mempool(&self) -> NodeFuture<'_, Option<Vec<Txid>>> {

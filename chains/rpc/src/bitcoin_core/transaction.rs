@@ -8,18 +8,14 @@ use super::{
     BitcoinNode, absent_if,
     block::{self, BitcoinOutput, Block, TransactionResponse},
     none_if_stale_block,
-    status::{Header, REORG_MARGIN},
+    status::Header,
 };
 use crate::{IsOurs, NodeError, TransactionStatus, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, btree_map::Entry};
 use strongroom_chains::bitcoin::{Destination, address_of_script};
-use strongroom_domain::{
-    BlockHash, Bytes, Txid,
-    deposit::{BlockRef, MAX_SOURCE_ADDRESSES},
-    wallet::OutPoint,
-};
+use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SOURCE_ADDRESSES, wallet::OutPoint};
 
 impl BitcoinNode {
     /// Fetches a raw transaction from the mempool or a block. `since` is as in
@@ -170,19 +166,5 @@ pub(super) async fn spender(
     if node.rpc.request::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
         return Ok(None);
     }
-    let mut next = Some(node.tip().await?);
-    while let Some(BlockRef { height, hash }) = next {
-        // The block was reorged out. The caller retries later.
-        let Some(block) = node.block(&hash).await? else { return Ok(None) };
-        // Otherwise a cycle of blocks would never end the search.
-        node.rpc.expect_height("getblock", height, block.height)?;
-        if let Some(spender) =
-            block.transactions.iter().find(|transaction| transaction.inputs.contains(spent))
-        {
-            return Ok(spender.raw.clone());
-        }
-        let previous = block.previous.filter(|_| height > since.saturating_sub(REORG_MARGIN));
-        next = previous.map(|hash| BlockRef { height: height.saturating_sub(1), hash });
-    }
-    Ok(None)
+    node.search_spender(spent, since).await
 }

@@ -11,6 +11,7 @@
 mod account;
 mod block;
 mod failure;
+mod receipt;
 mod submission;
 
 use crate::{
@@ -29,7 +30,7 @@ use std::{
 };
 use strongroom_chains::{
     self as chains, Estimate, Payment, SignedTx,
-    solana::{SolanaTxParams, opened_account_indices, receipt},
+    solana::{SolanaTxParams, opened_account_indices},
 };
 use strongroom_domain::{
     Address, Amount, BlockHash, Bytes, Network, Priority, Token, Tokens, Txid, deposit::BlockRef,
@@ -61,6 +62,7 @@ pub struct SolanaNode {
     blockhashes: Mutex<VecDeque<(BlockHash, u64)>>,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
+    ruled_out: receipt::RuledOut,
 }
 
 /// A response value, and the slot at which it was evaluated.
@@ -97,13 +99,6 @@ struct SignatureStatus {
     confirmation_status: Option<String>,
 }
 
-/// An entry of `getSignaturesForAddress`: a transaction that references an account.
-#[derive(Deserialize)]
-struct SignatureInfo {
-    signature: Txid,
-    err: Value,
-}
-
 /// A transaction in a block, and its effects.
 #[derive(Deserialize)]
 struct ExecutedTransaction {
@@ -123,7 +118,13 @@ impl SolanaNode {
             expected: network.reference().to_owned(),
         };
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
-        Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
+        Ok(Self {
+            rpc,
+            network,
+            blockhashes: Mutex::default(),
+            progress: ScanProgress::default(),
+            ruled_out: receipt::RuledOut::default(),
+        })
     }
 
     /// Returns the latest finalized slot, which always has a block.
@@ -211,24 +212,6 @@ impl SolanaNode {
         let deposits = opened_accounts.into_iter().map(|account| meta.received(account));
         let cost = deposits.fold(meta.fee, u64::saturating_add);
         Ok(Amount::new(cost.into()))
-    }
-
-    /// Finds the transaction that created a transfer's receipt. The event log may not have its
-    /// txid, because the txid is a signature, and signers can sign the same message more than once.
-    async fn receipt_creator(&self, account: &Address) -> Result<Option<Bytes>, NodeError> {
-        let request = json!([account, { "commitment": "finalized" }]);
-        let mentions: Vec<SignatureInfo> =
-            self.rpc.request("getSignaturesForAddress", request).await?;
-        // The node returns the newest first. Start with the oldest, because third parties can send
-        // to the account after its creation.
-        let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());
-        for mention in succeeded {
-            let (raw, _) = self.finalized_transaction(&mention.signature).await?;
-            if receipt(&raw).as_ref() == Some(account) {
-                return Ok(Some(Bytes(raw)));
-            }
-        }
-        Ok(None)
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at, felt::Felt};
 use crate::{
     ExecutionFailure, NodeError, TransactionStatus,
+    bisect::first_height,
     collector::PaymentCollector,
     error::ResponseError,
     funding::FundingGraph,
@@ -322,20 +323,14 @@ impl StarknetNode {
         total.ok_or_else(|| wrong("fees above 2^128 fri"))
     }
 
-    /// Binary-searches for the block, at or below `height`, that contains an account's first
+    /// Searches for the block, at or below `height`, that contains an account's first
     /// transaction.
     async fn first_block(&self, account: &Word, height: u64) -> Result<u64, NodeError> {
-        let mut low = 0_u64;
-        let mut high = height;
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.nonce(account, &at(middle)).await?.is_some_and(|nonce| nonce > 0) {
-                high = middle;
-            } else {
-                low = middle.saturating_add(1);
-            }
-        }
-        Ok(low)
+        let has_sent = |height: u64| async move {
+            let nonce = self.nonce(account, &at(height)).await;
+            nonce.map(|nonce| nonce.is_some_and(|nonce| nonce > 0))
+        };
+        first_height(height, has_sent).await
     }
 }
 

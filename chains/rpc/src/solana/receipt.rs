@@ -1,0 +1,87 @@
+//! Finds the transaction that created a transfer's receipt. The event log may not have its txid,
+//! because the txid is a signature, and signers can sign the same message more than once.
+//!
+//! Anyone can lengthen a receipt's history by mentioning its address, so each transaction in it is
+//! fetched only once.
+
+use super::SolanaNode;
+use crate::NodeError;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, PoisonError},
+};
+use strongroom_chains::solana::receipt;
+use strongroom_domain::{Address, Bytes, Txid};
+
+/// The number of entries in a full response to `getSignaturesForAddress`.
+const PAGE_SIZE: usize = 1_000;
+/// Ends the search if a node ignores `before`.
+const MAX_PAGES: usize = 50;
+
+/// A transaction that references an account.
+#[derive(Deserialize)]
+struct Mention {
+    signature: Txid,
+    err: Value,
+}
+
+/// The finalized transactions that mention a receipt, but didn't create it.
+#[derive(Default)]
+pub(super) struct RuledOut(Mutex<BTreeSet<(Address, Txid)>>);
+
+impl RuledOut {
+    fn contains(&self, entry: &(Address, Txid)) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(entry)
+    }
+
+    fn insert(&self, entry: (Address, Txid)) {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if entries.len() > PAGE_SIZE * MAX_PAGES {
+            entries.clear();
+        }
+        entries.insert(entry);
+    }
+}
+
+impl SolanaNode {
+    /// Returns the finalized transaction that created `account`.
+    pub(super) async fn receipt_creator(
+        &self,
+        account: &Address,
+    ) -> Result<Option<Bytes>, NodeError> {
+        // Start with the oldest, because third parties learn the address from its creation.
+        for Mention { signature, err } in self.mentions(account).await?.into_iter().rev() {
+            let entry = (account.clone(), signature);
+            if !err.is_null() || self.ruled_out.contains(&entry) {
+                continue;
+            }
+            let (raw, _) = self.finalized_transaction(&entry.1).await?;
+            if receipt(&raw).as_ref() == Some(account) {
+                return Ok(Some(Bytes(raw)));
+            }
+            self.ruled_out.insert(entry);
+        }
+        Ok(None)
+    }
+
+    /// Lists an account's history, newest first.
+    async fn mentions(&self, account: &Address) -> Result<Vec<Mention>, NodeError> {
+        let mut mentions: Vec<Mention> = Vec::new();
+        for _ in 0..MAX_PAGES {
+            let options = match mentions.last() {
+                None => json!({ "commitment": "finalized" }),
+                Some(last) => json!({ "commitment": "finalized", "before": last.signature }),
+            };
+            let page: Vec<Mention> =
+                self.rpc.request("getSignaturesForAddress", json!([account, options])).await?;
+            let is_full = page.len() == PAGE_SIZE;
+            mentions.extend(page);
+            if !is_full {
+                break;
+            }
+        }
+        Ok(mentions)
+    }
+}

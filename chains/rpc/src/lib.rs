@@ -72,8 +72,8 @@ pub use bitcoin_core::BitcoinNode;
 pub use block_reader::{BlockReader, MAX_SCAN_LAG};
 pub use cardano::CardanoNode;
 pub use compare::{
-    AddressSelection, COPY_BATCH, FundsLocation, PastBalance, SLICES, ScanBreadth, ScanResult,
-    SliceRotation, Surplus, WalletScan, is_worth_sweeping, past_balance,
+    AddressSelection, COPY_BATCH, FundsLocation, LaterInflows, PastBalance, SLICES, ScanBreadth,
+    ScanResult, SliceRotation, Surplus, WalletScan, is_worth_sweeping, past_balance,
 };
 pub use config::{NodeAccess, NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};

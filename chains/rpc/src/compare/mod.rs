@@ -17,7 +17,7 @@ mod selection;
 mod tests;
 mod utxos;
 
-pub use past::{PastBalance, past_balance};
+pub use past::{LaterInflows, PastBalance, past_balance};
 pub use selection::{AddressSelection, SLICES, ScanBreadth, SliceRotation, is_worth_sweeping};
 
 use self::{accounts::RecordedBalances, utxos::RecordedUtxos};

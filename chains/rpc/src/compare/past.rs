@@ -23,12 +23,23 @@ pub enum PastBalance {
     Unknown,
 }
 
+/// The progress of [`past_balance`], which lets the next call continue after an error. Nodes without
+/// historical state report only final blocks, so no reorg invalidates it.
+#[derive(Default)]
+pub struct LaterInflows {
+    subject: Option<(DepositSeen, Tokens)>,
+    /// The height of the last block that `sum` includes.
+    height: u64,
+    sum: Amount,
+}
+
 /// Returns the balance of the deposit's address and asset after the deposit's block. The caller
 /// must have checked that this block is on the node's chain.
 pub async fn past_balance(
     node: &dyn ChainNode,
     tokens: &Tokens,
     deposit: &DepositSeen,
+    later: &mut LaterInflows,
 ) -> Result<PastBalance, NodeError> {
     let DepositSeen { address, asset, block, .. } = deposit;
     // Clients don't report payments in an unsupported token, so those couldn't be subtracted.
@@ -46,21 +57,26 @@ pub async fn past_balance(
         return Ok(PastBalance::Unknown);
     };
     let held = balances.held.iter().find(|held| held.address == *address && held.asset == *asset);
-    let mut balance = held.map_or(Amount::ZERO, |held| held.amount);
+    let balance = held.map_or(Amount::ZERO, |held| held.amount);
     if balances.at == *block {
         return Ok(PastBalance::Exactly(balance));
     }
     if !(1..=MAX_LATER_BLOCKS).contains(&balances.at.height.saturating_sub(block.height)) {
         return Ok(PastBalance::Unknown);
     }
-    let mut inflows = stream::iter(block.height.saturating_add(1)..=balances.at.height)
+    let subject = Some((deposit.clone(), tokens.clone()));
+    if later.subject != subject {
+        *later = LaterInflows { subject, height: block.height, sum: Amount::ZERO };
+    }
+    let mut inflows = stream::iter(later.height.saturating_add(1)..=balances.at.height)
         .map(|height| inflow(node, tokens, deposit, height))
         .buffered(PARALLEL_BLOCKS);
     while let Some(inflow) = inflows.next().await {
         let Some(amount) = inflow? else { return Ok(PastBalance::Unknown) };
-        balance = balance.saturating_sub(amount);
+        later.height = later.height.saturating_add(1);
+        later.sum = later.sum.saturating_add(amount);
     }
-    Ok(PastBalance::AtLeast(balance))
+    Ok(PastBalance::AtLeast(balance.saturating_sub(later.sum)))
 }
 
 /// Returns what a block paid to the deposit's address in its asset, including our own transfers.

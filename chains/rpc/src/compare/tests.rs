@@ -493,7 +493,24 @@ async fn a_past_balance_excludes_every_later_payment() {
     ] {
         let node = StubNode { trace_gap, ..node(&[ether(0, 900)]) };
         let deposit = DepositSeen { block, ..seen(ETH).1 };
-        assert_eq!(past_balance(&node, &Tokens::default(), &deposit).await, Ok(expected));
+        let later = &mut crate::LaterInflows::default();
+        assert_eq!(past_balance(&node, &Tokens::default(), &deposit, later).await, Ok(expected));
+    }
+}
+
+#[tokio::test]
+async fn a_past_balance_reads_no_block_twice_for_the_same_deposit() {
+    let later = &mut crate::LaterInflows::default();
+    let known = PastBalance::AtLeast(Amount::new(870));
+    // With a trace gap, reading any block makes the balance unknown.
+    for (height, trace_gap, expected) in [
+        (6, None, known),
+        (6, Some(TraceGap::Disabled), known),
+        (5, Some(TraceGap::Disabled), PastBalance::Unknown),
+    ] {
+        let node = StubNode { trace_gap, ..node(&[ether(0, 900)]) };
+        let deposit = DepositSeen { block: block(height), ..seen(ETH).1 };
+        assert_eq!(past_balance(&node, &Tokens::default(), &deposit, later).await, Ok(expected));
     }
 }
 

@@ -33,7 +33,8 @@ impl<L: ObservedLog> Observer<L> {
             reasons::block_hash_differs()
         } else {
             let tokens = self.custody.read_state(State::tokens);
-            match past_balance(node, &tokens, seen).await.map_err(StepError::unavailable)? {
+            let later = scratch.later_inflows.get_or_insert_default();
+            match past_balance(node, &tokens, seen, later).await.map_err(StepError::unavailable)? {
                 PastBalance::Exactly(balance) | PastBalance::AtLeast(balance)
                     if balance >= reported =>
                 {

@@ -39,7 +39,7 @@ use strongroom_domain::{
     governance::Role,
 };
 use strongroom_follower::AskError;
-use strongroom_rpc::{NodePool, ReadState};
+use strongroom_rpc::{LaterInflows, NodePool, ReadState};
 use strongroom_worker::{Job, Next, StateReason, StepError, Wakeup, after};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -168,6 +168,7 @@ pub struct ObserverScratch {
     next_signature: Timestamp,
     transfer: Option<Box<TransferScratch>>,
     balances: Option<Box<BalancesScratch>>,
+    later_inflows: Option<Box<LaterInflows>>,
 }
 
 impl<L: ObservedLog> Job for Observer<L> {

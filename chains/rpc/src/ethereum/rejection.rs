@@ -19,6 +19,21 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     }
     let message = message.to_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    // Providers and reth reuse the codes of rejections for their own limits.
+    if mentions(&[
+        "rate limit",
+        "request limit",
+        "too many requests",
+        "txpool is full",
+        "timeout",
+        "timed out",
+        "try again",
+        "temporar",
+        "unavailable",
+        "internal error",
+    ]) {
+        return None;
+    }
     if mentions(&["already known", "already imported", "alreadyknown", "known transaction"]) {
         return Some(Verdict::Known);
     }
@@ -97,6 +112,8 @@ mod tests {
             (-32602, "Failed to decode transaction", Some(Verdict::Rejected(Invalid))),
             (-32000, "header not found", None),
             (-32603, "internal error", None),
+            (-32003, "txpool is full", None),
+            (-32003, "daily request limit reached", None),
         ] {
             assert_eq!(verdict(code, message), expected, "{message}");
         }

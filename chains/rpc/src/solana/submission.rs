@@ -93,6 +93,10 @@ impl SolanaNode {
         });
         let parameters = json!([STANDARD.encode(unsigned), options]);
         let simulated: At<Simulated> = self.rpc.request("simulateTransaction", parameters).await?;
+        // The node chose the blockhash itself, so this doesn't concern the transaction.
+        if simulated.value.err == "BlockhashNotFound" {
+            return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
+        }
         Ok(simulated.value.estimate())
     }
 

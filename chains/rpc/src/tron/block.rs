@@ -264,7 +264,8 @@ impl TronNode {
         let request = || json!({ "value": id });
         let outcome = "walletsolidity/gettransactioninfobyid";
         let Some(outcome) = self.find::<Outcome>(outcome, request()).await? else {
-            for method in ["wallet/gettransactionbyid", "wallet/gettransactionfrompending"] {
+            // In this order, a transaction that is mined between the calls isn't missed.
+            for method in ["wallet/gettransactionfrompending", "wallet/gettransactionbyid"] {
                 if self.find::<Value>(method, request()).await?.is_some() {
                     return Ok(TransactionStatus::InMempool);
                 }

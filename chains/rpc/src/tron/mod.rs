@@ -76,6 +76,10 @@ impl TronNode {
         if let Some(error) = response.get("Error") {
             return Err(self.rpc.unavailable(format!("it can't respond to {method}: {error}")));
         }
+        // This would pass for a failed simulation.
+        if response.pointer("/result/code").is_some_and(|code| code == "SERVER_BUSY") {
+            return Err(self.rpc.unavailable(format!("it is too busy to respond to {method}")));
+        }
         serde_json::from_value(response)
             .map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }

@@ -65,6 +65,7 @@ pub mod starknet;
 mod tests;
 mod transport;
 pub mod tron;
+mod unlogged;
 mod verdict;
 
 pub use address_index::AddressIndex;
@@ -91,6 +92,7 @@ pub use port::{
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;
 pub use tron::TronNode;
+pub use unlogged::{AttemptQuery, FoundTransaction};
 
 use std::sync::Arc;
 use strongroom_domain::{Amount, Network, State};

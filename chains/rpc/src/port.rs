@@ -4,7 +4,7 @@
 //! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
 //! is one token ID of an ERC-721 or ERC-1155 collection.
 
-use crate::{FreezeQuery, NodeError, TokenInspection};
+use crate::{AttemptQuery, FoundTransaction, FreezeQuery, NodeError, TokenInspection};
 use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
@@ -228,6 +228,16 @@ pub trait ChainNode: Any + Send + Sync {
     /// as in [`Self::status`].
     fn spender<'a>(&'a self, _used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// Looks for an attempt whose signatures the caller lacks. Takes one request if nothing matches.
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        Box::pin(async move {
+            Ok(self.spender(&query.conflict_key, 0).await?.map(FoundTransaction::Raw))
+        })
     }
 
     /// Checks whether a block at or below `height` has consumed the UTXOs or the nonce of `from` in

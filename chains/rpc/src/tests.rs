@@ -17,6 +17,7 @@ mod long_chains;
 mod rejections;
 mod stub;
 mod uniform_node;
+mod unlogged;
 mod unreadable;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};

@@ -111,7 +111,11 @@ impl ChainFamily for Starknet {
         let account = account(sender)?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
         let messages = transaction.messages(&account);
-        check_count(signatures, messages.len())?;
+        // A first payment that was found on chain has only its own signature. Its account is
+        // deployed by then, and only one of the other two was ever published.
+        if signatures.len() != 1 {
+            check_count(signatures, messages.len())?;
+        }
         let mut raw = account.key.to_vec();
         raw.push(u8::try_from(signatures.len()).map_err(bad)?);
         for (message, signature) in messages.iter().zip(signatures) {

@@ -3,7 +3,7 @@
 //! Strongroom stores a signed transaction in a format of its own: the compressed public key (33
 //! bytes), the number of signatures (1 byte), the signatures (65 bytes each), and the unsigned
 //! transaction. An account's first payment has three signatures, because it comes with an
-//! [`AccountDeployment`]. Every other transaction has one.
+//! [`AccountDeployment`], unless it was found on chain. Every other transaction has one.
 
 use super::{
     address::{Account, SALT},

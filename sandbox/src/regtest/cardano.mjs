@@ -191,6 +191,7 @@ const paths = [
     const found = known.get(id);
     return found && { hash: id, block: found.block.hash, block_height: found.block.height, slot: found.block.slot, valid_contract: true };
   }],
+  [/^\/txs\/(\w+)\/cbor$/, (id) => known.get(id)?.bytes && { cbor: Buffer.from(known.get(id).bytes).toString('hex') }],
   [/^\/txs\/(\w+)\/utxos$/, (id) => known.has(id) && { hash: id, inputs: [], outputs: known.get(id).outputs }],
   [/^\/mempool\/(\w+)$/, (id) => waiting.some((one) => one.id === id) && { tx: { hash: id } }],
   [/^\/addresses\/(\w+)\/utxos$/, (address) => utxos(address)],

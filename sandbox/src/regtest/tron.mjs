@@ -177,10 +177,10 @@ const find = (id, chain) => {
 const solid = () => blocks.slice(0, blocks.indexOf(final()) + 1);
 const recent = () => blocks.slice(solid().length);
 
-function shown({ id, raw, kind, value, failed }, visible) {
+function shown({ id, raw, kind, value, failed, signatures }, visible) {
   const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? encode(of) : of]));
   const contract = [{ parameter: { value: spelt, type_url: `type.googleapis.com/protocol.${kind}` }, type: kind }];
-  return { ret: [{ contractRet: failed ? 'REVERT' : 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw };
+  return { ret: [{ contractRet: failed ? 'REVERT' : 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw, signature: signatures };
 }
 
 function block(height, { detail, visible }) {

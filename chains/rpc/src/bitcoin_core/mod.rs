@@ -51,6 +51,7 @@ use crate::{
     port,
     progress::ScanProgress,
     transport::{ChainIdCheck, MIB, RpcStyle, Transport},
+    unlogged::{AttemptQuery, FoundTransaction},
     verdict::interpret,
 };
 use serde::Deserialize;
@@ -208,6 +209,13 @@ impl ChainNode for BitcoinNode {
     fn spender<'a>(&'a self, used: &'a ConflictKey, since: u64) -> NodeFuture<'a, Option<Bytes>> {
         let ConflictKey::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(transaction::spender(self, spent, since))
+    }
+
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        Box::pin(async move { Ok(self.raw_attempt(query).await?.map(FoundTransaction::Raw)) })
     }
 
     fn on_chain_balances<'a>(

@@ -8,26 +8,40 @@ use super::{
     BitcoinNode, absent_if,
     block::{self, BitcoinOutput, Block, TransactionResponse},
     none_if_stale_block,
-    status::Header,
+    status::{Header, indexed},
 };
-use crate::{IsOurs, NodeError, TransactionStatus, hash::Hash};
+use crate::{AttemptQuery, IsOurs, NodeError, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, btree_map::Entry};
 use strongroom_chains::bitcoin::{Destination, address_of_script};
-use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SOURCE_ADDRESSES, wallet::OutPoint};
+use strongroom_domain::{
+    BlockHash, Bytes, Txid,
+    deposit::MAX_SOURCE_ADDRESSES,
+    wallet::{ConflictKey, OutPoint},
+};
 
 impl BitcoinNode {
-    /// Fetches a raw transaction from the mempool or a block. `since` is as in
-    /// [`Self::transaction_status`].
-    pub async fn transaction(&self, id: &Txid, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
-        if let Some(raw) = fetch(self, json!([id, 0])).await? {
-            return Ok(Some(raw));
-        }
-        let TransactionStatus::InBlock(place) = self.transaction_status(id, since).await? else {
+    /// Implements [`ChainNode::find_attempt`](crate::ChainNode::find_attempt).
+    pub(super) async fn raw_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<Bytes>, NodeError> {
+        let ConflictKey::Output(input) = &query.conflict_key else { return Ok(None) };
+        if self.is_unspent(input).await? {
             return Ok(None);
+        }
+        let Some(id) = &query.id else {
+            let since = self.height_at(query.not_before).await?;
+            return spender(self, input, since).await;
         };
-        fetch(self, json!([id, 0, place.at.hash])).await
+        if indexed(self, id).await?.is_some() {
+            return Ok(fetch(self, json!([id, 0])).await?.map(Bytes));
+        }
+        let since = self.height_at(query.not_before).await?;
+        let tip = self.tip().await?;
+        let Some(block) = self.search_txid(id, &tip, since).await? else { return Ok(None) };
+        Ok(fetch(self, json!([id, 0, block.hash])).await?.map(Bytes))
     }
 
     /// Fetches the raw transaction that created a UTXO. Returns `None` if the node can't find it.
@@ -56,7 +70,7 @@ impl BitcoinNode {
     }
 
     /// Returns whether the UTXO exists and no mempool transaction spends it.
-    pub async fn is_unspent(&self, utxo: &OutPoint) -> Result<bool, NodeError> {
+    async fn is_unspent(&self, utxo: &OutPoint) -> Result<bool, NodeError> {
         let request = json!([utxo.txid, utxo.vout, true]);
         let output: Option<IgnoredAny> = self.rpc.request("gettxout", request).await?;
         Ok(output.is_some())

@@ -16,6 +16,7 @@ use crate::{
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
+    unlogged::{AttemptQuery, FoundTransaction},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -25,7 +26,7 @@ use strongroom_chains::{
     cardano::{CardanoTxParams, has_script, payment_credential},
 };
 use strongroom_domain::{
-    Address, BlockHash, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Bytes, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 /// The maximum number of entries in one page of a list.
@@ -242,6 +243,21 @@ impl ChainNode for CardanoNode {
         height: u64,
     ) -> NodeFuture<'a, Option<String>> {
         Box::pin(self.find_spender(spends, height))
+    }
+
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        #[derive(Deserialize)]
+        struct Response {
+            cbor: Bytes,
+        }
+        Box::pin(async move {
+            let Some(id) = &query.id else { return Ok(None) };
+            let response: Option<Response> = self.find(&format!("txs/{id}/cbor")).await?;
+            Ok(response.map(|response| FoundTransaction::Raw(response.cbor)))
+        })
     }
 
     fn on_chain_balances<'a>(

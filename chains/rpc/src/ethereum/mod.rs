@@ -8,6 +8,7 @@ mod deposits;
 mod failure;
 mod fees;
 mod inspection;
+mod nonce;
 mod payment;
 mod quantity;
 mod rejection;
@@ -22,6 +23,7 @@ use crate::{
     port,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
+    unlogged::{AttemptQuery, FoundTransaction},
     verdict::interpret,
 };
 use alloy_primitives::U64;
@@ -301,6 +303,13 @@ impl ChainNode for EthereumNode {
 
     fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
         Box::pin(self.explain_failure(id))
+    }
+
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        Box::pin(self.find_by_nonce(query))
     }
 
     fn on_chain_balances<'a>(

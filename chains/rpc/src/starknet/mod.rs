@@ -7,6 +7,7 @@ mod account;
 mod block;
 mod felt;
 mod inspection;
+mod signature;
 mod submission;
 
 use crate::{
@@ -16,6 +17,7 @@ use crate::{
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
+    unlogged::{AttemptQuery, FoundTransaction},
 };
 use block::Header;
 use serde::de::DeserializeOwned;
@@ -152,6 +154,13 @@ impl ChainNode for StarknetNode {
 
     fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
         Box::pin(self.explain_failure(id))
+    }
+
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        Box::pin(self.find_signature(query))
     }
 
     fn on_chain_balances<'a>(

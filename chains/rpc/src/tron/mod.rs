@@ -18,6 +18,7 @@ use crate::{
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
+    unlogged::{AttemptQuery, FoundTransaction},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -160,6 +161,19 @@ impl ChainNode for TronNode {
 
     fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
         Box::pin(self.explain_failure(id))
+    }
+
+    fn find_attempt<'a>(
+        &'a self,
+        query: &'a AttemptQuery,
+    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+        Box::pin(async move {
+            let Some(id) = &query.id else { return Ok(None) };
+            let sent: Option<Value> =
+                self.find("wallet/gettransactionbyid", json!({ "value": id })).await?;
+            let digits = sent.as_ref().and_then(|sent| sent.pointer("/signature/0")?.as_str());
+            Ok(digits.and_then(FoundTransaction::from_signature))
+        })
     }
 
     fn on_chain_balances<'a>(

@@ -73,6 +73,12 @@ strongroom_domain::define_reasons! {
     awaiting_node_acceptance() =
         "waiting for the node to accept the transaction, which needs the earlier nonces and room \
          in the mempool";
+    transaction_search_unfinished() =
+        "the server is still looking for the transaction on chain";
+    transaction_not_indexed(txid: &Txid) =
+        "transaction {txid} is in a block, but the node's transaction index lacks it";
+    retrying_rejected_transaction() =
+        "the node has rejected the transaction, but may only be lagging, so the server retries";
     awaiting_own_node() =
         "waiting for the Lightning node";
     own_node_intervention_needed(advice: &str) =

@@ -13,9 +13,7 @@ use super::{
     SHORT_WAIT, TransferScratch, Transfers,
     sign::{Signing, signed_attempt},
     signing_failed::SignerFailure,
-    spender::record_found,
     trusted_participants, wait_for_key,
-    watch::Watching,
 };
 use crate::{
     ChainNodes, lookup, reasons,
@@ -44,7 +42,7 @@ use strongroom_domain::{
     policy::Label,
     transfer::{AttemptAuthorized, Attempts, PartiallySigned, Transfer, TransferRequest},
 };
-use strongroom_rpc::{BitcoinNode, NodeError};
+use strongroom_rpc::BitcoinNode;
 
 /// A multisig attempt as the log stores it. [`Self::parse`] is slow, so callers release the bus's
 /// lock first.
@@ -480,62 +478,4 @@ impl Transfers {
             StateReason::new(reasons::multisig_unsignable(reason)).alert(Role::Initiator),
         ))
     }
-
-    /// Looks for an attempt that cosigners completed and broadcast with their own software, and
-    /// records the first that a node has. Returns `None` if there is none.
-    pub(super) async fn find_completed(
-        &self,
-        id: TransferId,
-        attempts: &Attempts,
-        watching: &mut Watching,
-    ) -> Result<Option<Next>, StepError> {
-        if let Some(next) = self.find_spender(id, attempts, watching).await? {
-            return Ok(Some(next));
-        }
-        let network = attempts.request.intent.network();
-        let Some(node) = bitcoin_node(&self.nodes, network) else { return Ok(None) };
-        let current = attempts.signed.is_none().then_some(&attempts.current);
-        let superseded = attempts.superseded.values().map(|before| &before.authorized);
-        for authorized in current.into_iter().chain(superseded) {
-            let Some(unsigned) = parse_multisig(network, authorized) else { continue };
-            let tip = self.tip(network)?.height;
-            let attempt = authorized.attempt;
-            let since = watching.search_from(attempt, tip);
-            let Some(raw) = submitted_by_others(node, &unsigned, since).await? else {
-                watching.not_found(attempt, tip);
-                continue;
-            };
-            let signed = unsigned.check_signed(&Bytes(raw)).map_err(|error| {
-                StepError::Failed(
-                    reasons::external_broadcast_invalid(attempt).with_diagnostic(error),
-                )
-            })?;
-            tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "found an external broadcast");
-            let command = record_found(id, attempt, attempt == attempts.current.attempt, signed);
-            return self.execute(command).await.map(Some);
-        }
-        Ok(None)
-    }
-}
-
-/// Parses a multisig transaction. Returns `None` for transactions that only our signers can
-/// complete.
-fn parse_multisig(network: Network, authorized: &AttemptAuthorized) -> Option<UnsignedTx> {
-    let bytes = authorized.unsigned.as_slice();
-    let chain = Chain::for_network(network).ok().filter(|_| UnsignedTx::is_multisig(bytes))?;
-    UnsignedTx::parse(chain, bytes).ok()
-}
-
-/// Returns the signed transaction if the node has it. While its first input is unspent, the node
-/// can't have it, so one call is enough.
-async fn submitted_by_others(
-    node: &BitcoinNode,
-    unsigned: &UnsignedTx,
-    since: u64,
-) -> Result<Option<Vec<u8>>, NodeError> {
-    let Some(input) = unsigned.spends().next() else { return Ok(None) };
-    if node.is_unspent(&input).await? {
-        return Ok(None);
-    }
-    node.transaction(&unsigned.id(), since).await
 }

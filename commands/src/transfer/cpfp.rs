@@ -6,8 +6,7 @@
 
 use super::{
     SHORT_WAIT, TransferScratch, Transfers,
-    submit::{searchable, submit},
-    watch::Watching,
+    watch::{Watching, brief_status},
 };
 use crate::reasons;
 use crate::worker::{Next, StepError};
@@ -143,27 +142,6 @@ impl Transfers {
         Ok(Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_cpfp_child())))
     }
 
-    /// Rebroadcasts the current replacement, because a reorg or a node's restart can put the
-    /// transaction that it replaced back in the mempool.
-    pub(super) async fn resubmit_replacement(
-        &self,
-        attempts: &Attempts,
-        tip: u64,
-        watching: &mut Watching,
-    ) -> Result<(), StepError> {
-        let network = attempts.request.intent.network();
-        let cancels = attempts.returns == Some(ReturnPurpose::Cancellation);
-        if let Some(signed) = &attempts.signed
-            && network.funds().has_utxos()
-            && attempts.complete.len() > 1
-            && self.wait_after_reorg(attempts, cancels).is_none()
-        {
-            // If the node rejects it, the earlier transaction can still confirm.
-            submit(self.node(network)?, &searchable(signed, tip, watching)).await?;
-        }
-        Ok(())
-    }
-
     /// Returns the earlier payment that the node has, in its mempool or in a block.
     async fn known_payment<'a>(
         &self,
@@ -172,11 +150,11 @@ impl Transfers {
     ) -> Result<Option<(&'a SignedAttempt, TransactionStatus)>, StepError> {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
-        let tip = self.tip(network)?.height;
         for payment in earlier_payments(attempts) {
-            let transaction = searchable(&payment.signed, tip, watching);
-            let status = node.status(&transaction.signed.id, transaction.search_from).await?;
-            if status != TransactionStatus::Unknown {
+            let was_in_mempool = watching.tracking.was_in_mempool(payment.authorized.attempt);
+            let status = brief_status(node, &payment.signed.transaction).await;
+            let status = status.or(was_in_mempool.then_some(TransactionStatus::InMempool));
+            if let Some(status) = status.filter(|status| *status != TransactionStatus::Unknown) {
                 return Ok(Some((payment, status)));
             }
         }

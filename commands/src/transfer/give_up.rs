@@ -56,7 +56,7 @@ impl Transfers {
             }
         }
         if silent.is_empty() {
-            return self.fail(id, reason, abstentions).await;
+            return self.fail_unless_paid(id, attempts, reason, abstentions).await;
         }
         let wait = self.signers.missing(reason.clone(), &silent);
         if wait.is_ok() {
@@ -152,7 +152,7 @@ impl Transfers {
         signing.may_be_signed =
             responses.iter().any(|response| matches!(response, Err(Missing::ForGood)));
         let Ok(abstentions) = responses.into_iter().collect() else { return Ok(None) };
-        self.fail(id, refusal.reason, abstentions).await.map(Some)
+        self.fail_unless_paid(id, attempts, refusal.reason, abstentions).await.map(Some)
     }
 
     /// Returns the response of every signer that an attempt named.

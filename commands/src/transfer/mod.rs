@@ -217,7 +217,8 @@ impl Job for Transfers {
         if transfer.batch().is_some() {
             return Ok(Next::Done);
         }
-        let next = self.advance(*id, &transfer, scratch).await?;
+        let result = self.advance(*id, &transfer, scratch).await;
+        let next = self.follow_up(*id, &transfer, result, &mut scratch.watching).await?;
         // An automatic transfer has no recipient to notify.
         let payment = transfer.attempts().filter(|attempts| !attempts.request.is_automatic());
         let undone = payment.and_then(|attempts| attempts.undone.as_ref());

@@ -70,9 +70,6 @@ impl Transfers {
                 if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
                     return Ok(next);
                 }
-                if self.is_stuck(tip, watching) {
-                    self.resubmit_replacement(attempts, tip, watching).await?;
-                }
                 if self.needs_bump(attempts, self.is_stuck(tip, watching)).await? {
                     return self.replace(id, attempts, attempts.returns).await;
                 }
@@ -83,6 +80,7 @@ impl Transfers {
                 self.wait_in_mempool(attempts).await
             }
             OnChain::Over(next) => Ok(next),
+            OnChain::Unknown(error) => Err(error),
             OnChain::NotSubmitted | OnChain::ChildPending(_) => {
                 Err(StepError::Failed(reasons::signed_transaction_missing()))
             }

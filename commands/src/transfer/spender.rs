@@ -1,84 +1,126 @@
-//! Finds a transfer's transaction by what it spends, on Bitcoin Cash and Solana, where the txid
-//! depends on the signatures.
+//! Finds an attempt that reached the network with signatures that the log lacks.
 //!
-//! Signers may have signed a transaction twice, for example if the log was restored from a backup
-//! that lacks the first signatures. The chain may then have it under a txid that isn't in the log.
+//! Cosigners or malicious signers can complete and broadcast an attempt without the server. Signers
+//! may also have signed it twice, for example after the log was restored from a backup. Where the
+//! txid depends on the signatures, the transaction is found by what it spends.
 
-use super::{Transfers, sign::signed_attempt, watch::Watching};
-use crate::lookup::active_wallet;
-use crate::worker::{Next, StepError};
+use super::{Transfers, destination::address_at, sign::signed_attempt, submit::retryable};
+use crate::{
+    lookup, reasons,
+    worker::{Next, StepError},
+};
+use std::collections::BTreeMap;
 use strongroom_chains::{Sender, SignedTx, TransferContext, family};
 use strongroom_domain::{
-    Command, Refusal, Spends, TransferId,
-    transfer::{AttemptFound, Attempts},
-    wallet::ConflictKey,
+    Command, Reason, State, Timestamp, TransferId,
+    transfer::{Abstention, AttemptAuthorized, AttemptFound, Attempts},
 };
+use strongroom_rpc::{AttemptQuery, FoundTransaction};
 
 impl Transfers {
-    /// Records the attempt that took effect, unless the log has it with these signatures. Returns
-    /// `None` if none did.
-    pub(super) async fn find_spender(
+    /// Returns the command that records an attempt's unlogged signatures, if the node has any.
+    pub(super) async fn find_unlogged(
         &self,
         id: TransferId,
         attempts: &Attempts,
-        watching: &mut Watching,
-    ) -> Result<Option<Next>, StepError> {
-        let wallet = attempts.request.intent.wallet;
-        let network = attempts.request.intent.network();
-        // A UTXO, or an account that the payment creates. All of a transfer's attempts share it, so
-        // that they are mutually exclusive. Whatever used it on chain is either the attempt that
-        // took effect or a transaction unknown to the log.
-        let conflict_key = self.bus.read(|state| {
-            Ok::<_, Refusal>(match active_wallet(state, wallet)?.funds.spends(id)? {
-                Spends::Utxos(utxos) => utxos.into_iter().next().map(ConflictKey::Output),
-                Spends::Balance => TransferContext::from_state(state, id)?.shared()?,
-                Spends::AccountNonce(_) => None,
-            })
-        });
-        let node = self.nodes.node(network).zip(self.nodes.last_tip(network));
-        let (Ok(Some(conflict_key)), Some((node, tip))) = (conflict_key, node) else {
+    ) -> Result<Option<Command>, StepError> {
+        let Some(node) = self.nodes.node(attempts.request.intent.network()) else {
             return Ok(None);
         };
-        let current = attempts.current.attempt;
-        let search_from = watching.search_from(current, tip.height);
-        let Some(raw) = node.spender(&conflict_key, search_from).await? else { return Ok(None) };
-        let key = self.bus.read(|state| {
-            let key = state.keys.get(&attempts.current.key)?;
-            key.existing().ok().cloned()
-        });
-        let Some(key) = key else { return Ok(None) };
-        let family = family(network)?;
-        let superseded = attempts.superseded.values();
-        let current_and_superseded =
-            [&attempts.current].into_iter().chain(superseded.map(|earlier| &earlier.authorized));
-        let complete = attempts.complete.values().map(|signed| &signed.authorized);
-        let sender = Sender { network, key: &key, from: attempts.request.sender() };
-        let matching_attempt = current_and_superseded.chain(complete).find_map(|authorized| {
-            let signed = family.check_signed(sender, &authorized.unsigned, &raw).ok()?;
-            Some((authorized.attempt, signed))
-        });
-        let Some((attempt, signed)) = matching_attempt else {
-            watching.not_found(current, tip.height);
+        let Some(queries) = self.bus.read(|state| queries(state, id, attempts)) else {
             return Ok(None);
         };
-        let recorded = attempts.complete.get(&attempt);
-        if recorded.is_some_and(|recorded| recorded.signed.transaction == signed.id) {
-            return Ok(None);
+        for (query, candidates) in queries {
+            let Some(found) = node.find_attempt(&query).await.map_err(retryable)? else { continue };
+            let Some((attempt, signed)) = self.identify(attempts, &candidates, &found)? else {
+                // Without a txid in the query, it is simply a foreign transaction.
+                if let Some(candidate) = candidates.first().filter(|_| query.id.is_some()) {
+                    let reason = reasons::external_broadcast_invalid(candidate.attempt);
+                    return Err(StepError::Failed(reason));
+                }
+                continue;
+            };
+            if attempts.complete.values().any(|logged| logged.signed.transaction == signed.id) {
+                return Err(StepError::Unavailable(reasons::transaction_not_indexed(&signed.id)));
+            }
+            tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "found unlogged signatures");
+            let is_awaited = attempt == attempts.current.attempt && attempts.signed.is_none();
+            return Ok(Some(record_found(id, attempt, is_awaited, signed)));
         }
-        tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "found unlogged signatures");
-        let command = record_found(id, attempt, attempt == current && recorded.is_none(), signed);
-        self.execute(command).await.map(Some)
+        Ok(None)
     }
+
+    /// Fails a transfer whose signers have all abstained, unless they have broadcast it anyway.
+    /// Failing releases the funds, so it does wait for the lookup.
+    pub(super) async fn fail_unless_paid(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        reason: Reason,
+        abstentions: Vec<Abstention>,
+    ) -> Result<Next, StepError> {
+        if let Some(command) = self.find_unlogged(id, attempts).await? {
+            return self.execute(command).await;
+        }
+        self.fail(id, reason, abstentions).await
+    }
+
+    /// Returns the number of the candidate that `found` validly signs, and the signed transaction.
+    fn identify(
+        &self,
+        attempts: &Attempts,
+        candidates: &[AttemptAuthorized],
+        found: &FoundTransaction,
+    ) -> Result<Option<(u32, SignedTx)>, StepError> {
+        let network = attempts.request.intent.network();
+        let family = family(network)?;
+        let key =
+            self.bus.read(|state| lookup::key(state, attempts.current.key)?.existing().cloned())?;
+        let sender = Sender { network, key: &key, from: attempts.request.sender() };
+        Ok(candidates.iter().find_map(|AttemptAuthorized { attempt, unsigned, .. }| {
+            let signed = match found {
+                FoundTransaction::Raw(raw) => family.check_signed(sender, unsigned, raw),
+                FoundTransaction::Signature(signature) => {
+                    family.assemble(sender, unsigned, &[*signature])
+                }
+            };
+            Some((*attempt, signed.ok()?))
+        }))
+    }
+}
+
+/// Groups the attempts whose txid the log may lack by the query that finds them. Skips those that
+/// can no longer be decoded, because the log wouldn't accept their signatures.
+fn queries(
+    state: &State,
+    id: TransferId,
+    attempts: &Attempts,
+) -> Option<BTreeMap<AttemptQuery, Vec<AttemptAuthorized>>> {
+    let request = &attempts.request;
+    let context = TransferContext::from_state(state, id).ok()?;
+    let from = address_at(state, request.intent.wallet, request.sender()).ok();
+    let not_before = request.approved_at.unwrap_or(Timestamp::EPOCH);
+    let awaited = attempts.signed.is_none().then_some(&attempts.current);
+    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
+    let complete = attempts.complete.values().map(|attempt| &attempt.authorized);
+    let mut queries: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for authorized in awaited.into_iter().chain(superseded).chain(complete) {
+        let Ok(decoded) = context.decode(authorized) else { continue };
+        let mut logged = attempts.complete.values().map(|attempt| &attempt.signed.transaction);
+        if !logged.any(|txid| decoded.id.as_ref() == Some(txid))
+            && let Some(conflict_key) = decoded.takes.into_keys().next()
+        {
+            let query =
+                AttemptQuery { id: decoded.id, from: from.clone(), conflict_key, not_before };
+            queries.entry(query).or_default().push(authorized.clone());
+        }
+    }
+    Some(queries)
 }
 
 /// Returns the command for an attempt that was found on the chain. `is_awaited` means that it is
 /// the current one, and that the log has no signatures of it.
-pub(super) fn record_found(
-    transfer: TransferId,
-    attempt: u32,
-    is_awaited: bool,
-    signed: SignedTx,
-) -> Command {
+fn record_found(transfer: TransferId, attempt: u32, is_awaited: bool, signed: SignedTx) -> Command {
     if is_awaited {
         return Command::RecordSigned { transfer, signed: signed_attempt(attempt, signed) };
     }

@@ -1,7 +1,11 @@
 //! Broadcasts the signed transaction until a node has it, or another transaction has spent its
 //! inputs. Once a transaction is signed, there is no going back.
 
-use super::{Transfers, destination::address_at, watch::Watching};
+use super::{
+    Transfers,
+    destination::address_at,
+    watch::{Watching, brief_status},
+};
 use crate::worker::{Next, StepError};
 use crate::{
     lookup::{active_wallet, confirmations},
@@ -11,7 +15,7 @@ use strongroom_chains::SignedTx;
 use strongroom_domain::{
     Command, TransferId,
     governance::Role,
-    transfer::{AttemptSigned, Attempts, SignedAttempt},
+    transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
 };
 use strongroom_rpc::{
     BroadcastOutcome, BroadcastRejection, ChainNode, NodeError, RejectionReason, TransactionStatus,
@@ -39,12 +43,16 @@ impl Transfers {
         let node = self.node(network)?;
         let tip = self.tip(network)?;
         let transaction = searchable(signed, tip.height, watching);
-        let Some(rejection) = submit(node, &transaction).await? else {
+        let Some(rejection) = submit(node, &transaction).await.map_err(retryable)? else {
             tracing::info!(transfer = %id, transaction = transaction.signed.id.as_str(), "submitted");
             watching.submitted(tip);
+            if !matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
+                watching.tracking.accepted(signed.attempt);
+            }
             let command = Command::RecordBroadcast { transfer: id, attempt: signed.attempt };
             return self.execute(command).await;
         };
+        watching.tracking.rejection = Some(rejection.reason);
         if let Some(next) = self.cpfp_after_rejection(id, attempts, &rejection, watching).await? {
             return Ok(next);
         }
@@ -76,7 +84,7 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let seen_height = self.tip(network)?.height;
-        if node.tip().await?.height < seen_height {
+        if node.tip().await.map_err(retryable)?.height < seen_height {
             let reason = reasons::node_behind(network, seen_height);
             return Err(StepError::Unavailable(reason));
         }
@@ -130,11 +138,15 @@ impl Transfers {
         // The highest block that has the required confirmations.
         let blocks = self.tip(network)?.height.saturating_add(1);
         let Some(height) = blocks.checked_sub(required.into()) else { return Ok(None) };
-        let Some(message) = node.is_spent(&from, &spends, height).await? else { return Ok(None) };
+        let Some(message) = node.is_spent(&from, &spends, height).await.map_err(retryable)? else {
+            return Ok(None);
+        };
         // Query the node only after fixing the height, so that any attempt of ours up to that block
         // is found.
         for SignedAttempt { signed, .. } in attempts.complete.values() {
-            if node.status(&signed.transaction, height).await? != TransactionStatus::Unknown {
+            if node.status(&signed.transaction, height).await.map_err(retryable)?
+                != TransactionStatus::Unknown
+            {
                 return Ok(None);
             }
         }
@@ -155,9 +167,18 @@ const fn rejection_name(reason: RejectionReason) -> &'static str {
     }
 }
 
+/// Converts the error of a lookup or broadcast. An unrecognized error response, such as geth's while
+/// it builds its index, is an outage of the node, and must not set the transfer aside.
+pub(super) fn retryable(error: NodeError) -> StepError {
+    if matches!(error, NodeError::Rejected { .. }) {
+        return StepError::Unavailable(reasons::node_request_failed().with_diagnostic(error));
+    }
+    error.into()
+}
+
 /// Adds the height from which nodes search for a signed attempt.
-pub(super) fn searchable(signed: &AttemptSigned, tip: u64, watching: &mut Watching) -> Transaction {
-    let search_from = watching.search_from(signed.attempt, tip);
+pub(super) fn searchable(signed: &AttemptSigned, tip: u64, watching: &Watching) -> Transaction {
+    let search_from = watching.tracking.search_from(tip);
     let raw = signed.raw.clone();
     let id = signed.transaction.clone();
     Transaction { signed: SignedTx { raw, id }, search_from }
@@ -176,7 +197,10 @@ pub(super) async fn submit(
     // Its inputs or nonce may be spent because the transaction itself is already in a block.
     let may_be_in_block =
         matches!(rejection.reason, RejectionReason::Superseded | RejectionReason::Conflicting);
-    if may_be_in_block && node.status(&signed.id, *search_from).await? != TransactionStatus::Unknown
+    if may_be_in_block
+        && brief_status(node, &signed.id)
+            .await
+            .is_some_and(|status| status != TransactionStatus::Unknown)
     {
         return Ok(None);
     }

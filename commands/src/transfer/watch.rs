@@ -1,9 +1,23 @@
 //! Looks for every signed attempt on chain, and records the outcome once it is confirmed.
 //!
-//! Any attempt may be included, even one that was replaced. If the node no longer has any of them,
-//! they are rebroadcast, newest first. `Watching` caches the node's responses to avoid needless
-//! requests.
+//! Any attempt may be included, even one that was replaced. Attempts conflict with each other, so
+//! rebroadcasting, signing and replacing them is safe wherever they are, and none of that depends on
+//! a lookup. A step therefore has three phases:
+//!
+//! 1. A brief lookup (`locate`). If it finds nothing or fails, the attempts are rebroadcast
+//!    (`rebroadcast`).
+//! 2. The transfer's next action.
+//! 3. If the transfer has to wait anyway and isn't accounted for, a full search (`follow_up`).
+//!
+//! `Watching` caches the node's responses to avoid needless requests.
 
+mod follow_up;
+mod locate;
+mod rebroadcast;
+
+pub(super) use locate::brief_status;
+
+use self::locate::{Lookup, Tracking};
 use super::{
     Transfers,
     cpfp::PendingChild,
@@ -12,7 +26,7 @@ use super::{
 };
 use crate::worker::{Next, StateReason, StepError};
 use crate::{chain_nodes::no_node, reasons};
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
     Amount, Command, Refusal, TransferId, WalletId, bookable_fee,
@@ -24,7 +38,7 @@ use strongroom_domain::{
 use strongroom_rpc::{
     BroadcastRejection, ChainNode, Inclusion, RejectionReason, TransactionStatus,
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 /// A transaction that waits for this many blocks is replaced, even before
 /// [`super::TransferSettings::stuck_after`] is over.
@@ -37,9 +51,6 @@ const BLOCKS_PER_BACKOFF: u64 = 20;
 /// The maximum number of concurrent transaction lookups per network.
 pub(super) const MAX_LOOKUPS: usize = 16;
 
-/// How far below the tip to search for a transaction that an earlier process may have broadcast:
-/// two weeks of Bitcoin blocks.
-const SEARCH_DEPTH: u64 = 2_016;
 /// How long a rejection counts after the node last repeated it. The node stops once the attempt has
 /// expired. By then the cause may have been fixed, so another attempt is signed.
 const REJECTION_LIFETIME: Duration = Duration::from_hours(1);
@@ -47,12 +58,9 @@ const REJECTION_LIFETIME: Duration = Duration::from_hours(1);
 /// A transfer's in-memory state about its transactions on chain.
 #[derive(Default)]
 pub(super) struct Watching {
-    /// The height up to which the chain doesn't contain an attempt, by the attempt's number.
-    absent_until: BTreeMap<u32, u64>,
+    pub(super) tracking: Tracking,
     /// The first height at which an attempt can be confirmed.
     confirmed_height: u64,
-    /// The next height at which to check that the attempt is still in its block.
-    next_look_height: u64,
     /// The tip at which an attempt was last seen in the mempool, and when.
     in_mempool: Option<(BlockRef, Instant)>,
     /// When the newest signed attempt was first seen, and at which height.
@@ -81,10 +89,6 @@ struct WaitStart {
 }
 
 impl Watching {
-    pub(super) fn search_from(&mut self, attempt: u32, tip: u64) -> u64 {
-        *self.absent_until.entry(attempt).or_insert(tip.saturating_sub(SEARCH_DEPTH))
-    }
-
     /// Records that a new transaction was broadcast, so its wait for inclusion starts now.
     pub(super) fn submitted(&mut self, tip: BlockRef) {
         self.seen_in_mempool(tip);
@@ -121,10 +125,6 @@ impl Watching {
     fn backs_off(&self, seen_at: u64, tip: u64) -> bool {
         let start = self.wait_start.as_ref().map_or(seen_at, |wait_start| wait_start.height);
         tip.saturating_sub(seen_at) < seen_at.saturating_sub(start) / BLOCKS_PER_BACKOFF
-    }
-
-    pub(super) fn not_found(&mut self, attempt: u32, tip: u64) {
-        self.absent_until.insert(attempt, tip);
     }
 }
 
@@ -164,6 +164,8 @@ pub(super) enum OnChain {
     InMempool { tip: u64 },
     /// The node no longer accepts any attempt.
     Rejected(BroadcastRejection),
+    /// No attempt was located, accepted or rejected, for this reason.
+    Unknown(StepError),
 }
 
 /// An attempt that has enough confirmations.
@@ -210,7 +212,7 @@ fn finality(status: TransactionStatus, required: u32) -> Finality {
 }
 
 impl Transfers {
-    /// Looks up all attempts that may have been broadcast, because any of them can be included.
+    /// Locates the attempts that may have been broadcast, and rebroadcasts them if that fails.
     pub(super) async fn check_chain(
         &self,
         id: TransferId,
@@ -218,11 +220,6 @@ impl Transfers {
         watching: &mut Watching,
     ) -> Result<OnChain, StepError> {
         let Some(attempts) = transfer.attempts() else { return Ok(OnChain::NotSubmitted) };
-        if !matches!(transfer, Transfer::Broadcast(_))
-            && let Some(next) = self.find_completed(id, attempts, watching).await?
-        {
-            return Ok(OnChain::Over(next));
-        }
         // Skip the current attempt if the next step, `submit`, has yet to broadcast it.
         let is_signed = matches!(transfer, Transfer::Signed(_));
         let unsubmitted = is_signed.then_some(attempts.current.attempt);
@@ -231,15 +228,21 @@ impl Transfers {
         let (cpfp_children, submitted): (Vec<_>, Vec<_>) =
             submitted.partition(|signed| signed.is_cpfp());
         if submitted.is_empty() {
+            watching.tracking.needs_search = true;
             return Ok(OnChain::NotSubmitted);
         }
         let network = attempts.request.intent.network();
-        let node = self.node(network)?;
-        let lookups = self.lookups.get(&network).ok_or_else(|| no_node(network))?;
-        let tip = self.tip(network)?;
+        let Some(chain_look) = self.chain_look(id, attempts)? else {
+            let reason = reasons::confirmations_not_configured(network);
+            let wait = StateReason::new(reason).alert(Role::Compliance);
+            return Ok(OnChain::Over(Next::Wait(wait)));
+        };
+        let tip = chain_look.tip.clone();
         // An attempt is in a block, but can't be confirmed yet.
-        if tip.height < watching.next_look_height {
-            return Ok(OnChain::Over(self.in_block(node, attempts, watching).await));
+        if tip.height < watching.confirmed_height
+            && chain_look.is_still_included(&mut watching.tracking).await
+        {
+            return Ok(OnChain::Over(self.in_block(chain_look.node, attempts, watching).await));
         }
         // Development chains mine on demand, so the next block may never come.
         let is_public_chain = network.has_public_chain();
@@ -250,20 +253,35 @@ impl Transfers {
         {
             return Ok(OnChain::InMempool { tip: tip.height });
         }
+        let is_broadcast = matches!(transfer, Transfer::Broadcast(_));
+        Box::pin(chain_look.run(&submitted, &cpfp_children, is_broadcast, watching)).await
+    }
+
+    /// Prepares a pass of lookups. Returns `None` if the policy sets no confirmations.
+    fn chain_look<'a>(
+        &'a self,
+        id: TransferId,
+        attempts: &'a Attempts,
+    ) -> Result<Option<ChainLook<'a>>, StepError> {
+        let network = attempts.request.intent.network();
+        let node = self.node(network)?;
+        let lookups = self.lookups.get(&network).ok_or_else(|| no_node(network))?;
+        let tip = self.tip(network)?;
         let depths = self.bus.read(|state| {
             let policy = &state.governance.in_force().ok()?.policy;
             Some((policy.confirmations.get(&network).copied()?, policy.finalized_after(network)))
         });
-        let Some((required, finalized)) = depths else {
-            let reason = reasons::confirmations_not_configured(network);
-            let wait = StateReason::new(reason).alert(Role::Compliance);
-            return Ok(OnChain::Over(Next::Wait(wait)));
-        };
-        let chain_look =
-            ChainLook { transfers: self, node, id, attempts, required, finalized, tip };
-        // Fails only if the semaphore was closed, which never happens.
-        let _permit = lookups.acquire().await;
-        chain_look.run(&submitted, &cpfp_children, watching).await
+        let Some((required, finalized)) = depths else { return Ok(None) };
+        Ok(Some(ChainLook {
+            transfers: self,
+            node,
+            lookups,
+            id,
+            attempts,
+            required,
+            finalized,
+            tip,
+        }))
     }
 
     async fn in_block(
@@ -293,6 +311,7 @@ impl Transfers {
 struct ChainLook<'a> {
     transfers: &'a Transfers,
     node: &'a dyn ChainNode,
+    lookups: &'a Semaphore,
     id: TransferId,
     attempts: &'a Attempts,
     /// The number of confirmations at which a payment is confirmed.
@@ -307,6 +326,7 @@ impl ChainLook<'_> {
         &self,
         submitted: &[&SignedAttempt],
         cpfp_children: &[&SignedAttempt],
+        is_broadcast: bool,
         watching: &mut Watching,
     ) -> Result<OnChain, StepError> {
         // A new signed attempt has its own time to get into a block.
@@ -316,45 +336,64 @@ impl ChainLook<'_> {
             let height = self.tip.height;
             watching.wait_start = Some(WaitStart { attempts: count, time, height });
         }
-        let mut confirmed_height = None;
-        let mut is_in_mempool = false;
-        let mut missing = Vec::new();
-        // The newest pays the highest fee, so it is also the first to be submitted again if the
-        // node has none.
-        for attempt in submitted.iter().rev().copied() {
-            let (status, transaction) = self.status(attempt, watching).await?;
-            match status {
-                Finality::Confirmed(block) => {
-                    if let Some(pending) = self.pending_child(attempt, watching).await? {
-                        return Ok(OnChain::ChildPending(pending));
-                    }
-                    let outcome = ConfirmedAttempt { attempt, transaction, block };
-                    return self.record_outcome(&outcome, watching).await.map(OnChain::Over);
+        watching.in_mempool = None;
+        // Unless attempts conflict, a new one is safe only if no earlier one has paid. And a
+        // Lightning node retries a payment that is submitted again.
+        let has_own_node = self.attempts.request.intent.network().has_own_node();
+        let lookup = if has_own_node || (!is_broadcast && self.relies_on_expiry()) {
+            let _permit = self.lookups.acquire().await;
+            Ok(self.look_up(submitted, None).await?)
+        } else {
+            self.look_up_briefly(submitted, &mut watching.tracking).await
+        };
+        let on_chain = if let Ok(Lookup::Found(attempt, status)) = lookup {
+            if is_broadcast && status == TransactionStatus::InMempool {
+                self.restore_replacement(attempt, watching).await;
+            }
+            self.found(attempt, status, watching).await?
+        } else {
+            self.recover(submitted, &lookup, watching).await?
+        };
+        // The node may have lost the child. If it rejects them all, the parent can still confirm.
+        if matches!(on_chain, OnChain::InMempool { .. })
+            && !self.attempts.is_cancellation_decided()
+            && let Err(error) = self.submit_newest_child(cpfp_children, watching).await
+        {
+            tracing::warn!(transfer = %self.id, ?error, "can't rebroadcast the CPFP child");
+        }
+        Ok(on_chain)
+    }
+
+    /// Handles an attempt that the node has, in its mempool or in a block.
+    async fn found(
+        &self,
+        attempt: &SignedAttempt,
+        status: TransactionStatus,
+        watching: &mut Watching,
+    ) -> Result<OnChain, StepError> {
+        watching.tracking.located(attempt, &status, &self.tip);
+        watching.failure.observe(attempt, &status);
+        match self.classify(attempt, status) {
+            Finality::Confirmed(block) => {
+                watching.confirmed_height = 0;
+                if let Some(pending) = self.pending_child(attempt, watching).await? {
+                    return Ok(OnChain::ChildPending(pending));
                 }
-                Finality::InBlock { confirmed_height: height } => {
-                    confirmed_height = confirmed_height.max(Some(height));
-                }
-                Finality::InMempool => is_in_mempool = true,
-                Finality::Missing => missing.push(transaction),
+                let transaction = self.transaction(attempt, watching);
+                let outcome = ConfirmedAttempt { attempt, transaction, block };
+                self.record_outcome(&outcome, watching).await.map(OnChain::Over)
+            }
+            Finality::InBlock { confirmed_height: height } => {
+                watching.confirmed_height = height;
+                // If it seems to be pending again, a lagging replica is no reason for a fee bump.
+                watching.wait_start = None;
+                Ok(OnChain::Over(self.transfers.in_block(self.node, self.attempts, watching).await))
+            }
+            Finality::InMempool | Finality::Missing => {
+                watching.seen_in_mempool(self.tip.clone());
+                Ok(OnChain::InMempool { tip: self.tip.height })
             }
         }
-        if let Some(height) = confirmed_height {
-            watching.confirmed_height = height;
-            // A cancellation needs many more confirmations than a payment. Until then a reorg can
-            // drop it, so check the node from time to time.
-            watching.next_look_height =
-                height.min(self.tip.height.saturating_add(self.required.into()));
-            let next = self.transfers.in_block(self.node, self.attempts, watching).await;
-            return Ok(OnChain::Over(next));
-        }
-        if is_in_mempool {
-            // The node may have lost the child. If it rejects them all, the parent can still
-            // confirm.
-            self.submit_newest_child(cpfp_children, watching).await?;
-            watching.seen_in_mempool(self.tip.clone());
-            return Ok(OnChain::InMempool { tip: self.tip.height });
-        }
-        self.submit_again(missing, watching).await
     }
 
     /// Submits CPFP children, newest first, until the node has one. Otherwise returns why it
@@ -386,41 +425,16 @@ impl ChainLook<'_> {
     ) -> Result<(Finality, Transaction), StepError> {
         let transaction = self.transaction(attempt, watching);
         let node_status = self.node.status(&transaction.signed.id, transaction.search_from).await?;
+        Ok((self.classify(attempt, node_status), transaction))
+    }
+
+    fn classify(&self, attempt: &SignedAttempt, node_status: TransactionStatus) -> Finality {
         // The funds of a canceled or reverted payment can be spent again immediately, so that
         // outcome must be finalized first.
         let gives_back = attempt.returns == Some(ReturnPurpose::Cancellation)
             || matches!(&node_status, TransactionStatus::InBlock(block) if !block.succeeded);
         let required = if gives_back { self.finalized } else { self.required };
-        watching.failure.observe(attempt, &node_status);
-        let status = finality(node_status, required);
-        if status == Finality::Missing {
-            watching.not_found(attempt.authorized.attempt, self.tip.height);
-        }
-        Ok((status, transaction))
-    }
-
-    /// Rebroadcasts the attempts that the node has lost, newest first, until it accepts one.
-    async fn submit_again(
-        &self,
-        missing: Vec<Transaction>,
-        watching: &mut Watching,
-    ) -> Result<OnChain, StepError> {
-        let mut newest_rejection = None;
-        for transaction in missing {
-            tracing::warn!(transfer = %self.id, transaction = transaction.signed.id.as_str(), "submitted again");
-            match submit(self.node, &transaction).await? {
-                None => {
-                    watching.seen_in_mempool(self.tip.clone());
-                    return Ok(OnChain::InMempool { tip: self.tip.height });
-                }
-                Some(rejection) => drop(newest_rejection.get_or_insert(rejection)),
-            }
-        }
-        // A transaction that others submitted may be the reason.
-        if let Some(next) = self.transfers.find_completed(self.id, self.attempts, watching).await? {
-            return Ok(OnChain::Over(next));
-        }
-        Ok(newest_rejection.map_or(OnChain::NotSubmitted, OnChain::Rejected))
+        finality(node_status, required)
     }
 
     async fn record_outcome(

@@ -24,7 +24,6 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "rate limit",
         "request limit",
         "too many requests",
-        "txpool is full",
         "timeout",
         "timed out",
         "try again",
@@ -112,7 +111,6 @@ mod tests {
             (-32602, "Failed to decode transaction", Some(Verdict::Rejected(Invalid))),
             (-32000, "header not found", None),
             (-32603, "internal error", None),
-            (-32003, "txpool is full", None),
             (-32003, "daily request limit reached", None),
         ] {
             assert_eq!(verdict(code, message), expected, "{message}");

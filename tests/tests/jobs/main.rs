@@ -22,6 +22,7 @@ mod faults;
 mod gas_station;
 mod http;
 mod keys;
+mod lookups;
 mod nodes;
 mod offline_sessions;
 mod records;

@@ -132,6 +132,7 @@ impl CoreNode {
                 };
                 json!({
                     "hash": parameter, "height": height, "confirmations": tip - height + 1,
+                    "time": 0,
                     "previousblockhash": height.checked_sub(1).map(|below| self.hash(below)),
                     "tx": transaction.map(shown).into_iter().collect::<Vec<_>>(),
                 })
@@ -318,6 +319,13 @@ impl EvmNode {
                 Some(number) => Self::receipt(&transactions[number], number + 2),
                 None => Value::Null,
             },
+            "eth_getTransactionCount" => {
+                let block = request["params"][1].as_str().unwrap().trim_start_matches("0x");
+                let height = usize::from_str_radix(block, 16).unwrap_or(tip);
+                let mined = transactions.iter().take(height.saturating_sub(1));
+                let count = mined.filter(|sent| *parameter == sent.sender.as_str()).count();
+                json!(format!("{count:#x}"))
+            }
             "eth_feeHistory" => json!({ "baseFeePerGas": ["0x1", "0x1"] }),
             "eth_maxPriorityFeePerGas" => json!("0x1"),
             "eth_estimateGas" | "eth_call" if self.is_frozen(&parameter["from"]) => {

@@ -315,6 +315,7 @@ impl SignedTransfer {
                 rpc_response(request, &transaction)
             }
             "eth_getTransactionByHash" => rpc_response(request, &Value::Null),
+            "eth_getTransactionCount" => rpc_response(request, &json!("0x0")),
             _ => ethereum_node(request, &payee),
         };
         Node::start(log, respond).await

@@ -92,6 +92,12 @@ crate::define_reasons! {
     subsidy_above_balance(available: AssetAmount) =
         "the gas station account has only {available} available",
         next "Fund the gas station account";
+    max_fee_raise_denied(cause: Reason) =
+        "{cause}",
+        next "Propose a policy that allows this max fee first, unless a lower one suffices";
+    max_fee_above_wallet_balance(needed: AssetAmount, balance: AssetAmount) =
+        "with this max fee the transfer needs {needed}, but the wallet has only {balance}",
+        next "Fund the wallet first";
     subtracted_fee_subsidized() =
         "the max fee can't change, because it is subtracted from the amount and the gas station \
          already pays the excess",

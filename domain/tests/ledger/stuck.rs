@@ -430,13 +430,14 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_withdrawal() {
 }
 
 #[test]
-fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
+fn an_uncovered_higher_max_fee_is_refused_when_proposed_and_at_the_last_approval() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 999_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(propose(&ledger, 1, raise(1, 2_000))).unwrap();
     // This request locks the rest of the account's balance.
     ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
-    ledger.execute(propose(&ledger, 1, raise(1, 2_000))).unwrap();
+    ledger.refused(propose(&ledger, 2, raise(1, 2_000)), ErrorCode::AccountOverdraw);
     ledger.approve(proposal_id(1), &[ANN]);
     let last = ledger.vote(proposal_id(1), BEN, strongroom_domain::approval_message::Vote::Approve);
     ledger.refused(last, ErrorCode::AccountOverdraw);

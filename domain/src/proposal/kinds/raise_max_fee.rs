@@ -23,9 +23,37 @@ pub struct RaiseMaxFee {
 }
 
 impl RaiseMaxFee {
+    /// Checks that the raise would take effect if it were approved now, so that no approver votes
+    /// in vain.
+    ///
+    /// # Errors
+    ///
+    /// Refuses unless the max fee increases, the policy allows it, and both the fee account and the
+    /// wallet cover it.
+    pub fn check_possible(&self, state: &State) -> Result<(), Refusal> {
+        let request = state.request(self.transfer)?;
+        state.decide_transfer(self.transfer, self.command(None))?;
+        let intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
+        if let Err(denial) = reevaluate(state, &intent, request)?.allowed() {
+            return denial.code.refuse(reasons::max_fee_raise_denied(denial.reason));
+        }
+        self.apply(state, None)?;
+        // Planning fails a transfer whose wallet can't reserve the whole max fee.
+        let wallet = state.active_wallet(intent.wallet)?;
+        let native = wallet.network.native_asset();
+        let needed = intent.to_reserve()?.get(&native).copied().unwrap_or_default();
+        let total = wallet.funds.total(native);
+        if !wallet.network.funds().has_utxos() && needed > total {
+            return ErrorCode::WalletFunds.refuse(reasons::max_fee_above_wallet_balance(
+                native.amount(needed),
+                native.amount(total),
+            ));
+        }
+        Ok(())
+    }
+
     fn command(&self, proposal: Option<ProposalId>) -> transfer::Command {
-        let raised = MaxFeeRaised { proposal, max_fee: self.max_fee };
-        transfer::Command::RaiseMaxFee(raised)
+        transfer::Command::RaiseMaxFee(MaxFeeRaised { proposal, max_fee: self.max_fee })
     }
 
     /// Increases the account's hold and the wallet's reservation, unless the fee is subtracted from
@@ -59,12 +87,8 @@ impl ProposalAction for RaiseMaxFee {
         inherited_quorums(state, self.transfer, default_quorums)
     }
 
-    /// Requires a higher max fee than before, and one that the policy allows.
-    fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
-        let request = state.request(self.transfer)?;
-        state.decide_transfer(self.transfer, self.command(Some(if_approved.id)))?;
-        let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
-        reevaluate(state, &raised_intent, request)?.allowed().map(drop)
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
+        self.check_possible(state)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {

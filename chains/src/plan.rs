@@ -6,7 +6,10 @@
 //! *automatic* internal transfer is one that the policy or a key rotation authorizes, without an
 //! approval.
 
-use crate::{AddressError, ChainFamily, TransactionError, WalletContext, family::bad};
+use crate::{
+    AddressError, ChainFamily, Escalation, FeeShortfall, TransactionError, WalletContext,
+    family::bad,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeSet, error::Error};
 use strongroom_domain::{
@@ -89,6 +92,12 @@ pub trait Planner: ChainFamily {
         None
     }
 
+    /// Returns whether the sender chooses the price, so that [`Self::replace`] responds to an
+    /// [`Escalation`] by offering more, until it fails with [`PlanError::AboveMaxFee`].
+    fn has_fee_market(&self) -> bool {
+        false
+    }
+
     /// Like [`Self::is_underpriced`], for the combined fee rate of a CPFP child and its parent.
     fn is_package_underpriced(
         &self,
@@ -131,19 +140,33 @@ pub trait Planner: ChainFamily {
 /// The content is opaque JSON that only the network's family interprets. A dishonest node can do no
 /// harm through it, because signers check the resulting transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct TxParams(Result<String, PlanError>);
+pub struct TxParams {
+    json: Result<String, PlanError>,
+    escalation: Option<Escalation>,
+}
 
 impl TxParams {
     /// Wraps a family's own parameters, such as
     /// [`BitcoinTxParams`](crate::bitcoin::BitcoinTxParams). If serialization fails, the error is
     /// reported when planning.
     pub fn new(fees: &impl Serialize) -> Self {
-        Self(serde_json::to_string(fees).map_err(invalid_params))
+        Self { json: serde_json::to_string(fees).map_err(invalid_params), escalation: None }
+    }
+
+    /// Adds the evidence that these fees are too low for the transfer that is being replaced.
+    #[must_use]
+    pub fn with_escalation(self, escalation: Option<Escalation>) -> Self {
+        Self { escalation, ..self }
+    }
+
+    /// Returns what [`Self::with_escalation`] added.
+    pub const fn escalation(&self) -> Option<Escalation> {
+        self.escalation
     }
 
     /// Deserializes the family's own parameters.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, PlanError> {
-        let json = self.0.as_deref().map_err(PlanError::clone)?;
+        let json = self.json.as_deref().map_err(PlanError::clone)?;
         serde_json::from_str(json).map_err(invalid_params)
     }
 }
@@ -384,7 +407,7 @@ pub enum PlanError {
     /// The transfer needs more UTXOs than one transaction can spend.
     TooLarge(Reason),
     /// Current fees exceed the max fee.
-    AboveMaxFee(Reason),
+    AboveMaxFee(FeeShortfall),
     /// The node expects the payment to fail, for example because the destination rejects it.
     WouldFail(Reason),
     /// All attempts have expired, so there is nothing to cancel.
@@ -399,7 +422,7 @@ impl PlanError {
         match self {
             Self::NotYet(reason)
             | Self::TooLarge(reason)
-            | Self::AboveMaxFee(reason)
+            | Self::AboveMaxFee(FeeShortfall { cause: reason, .. })
             | Self::WouldFail(reason)
             | Self::Impossible(reason) => reason.clone(),
             Self::Expired => reasons::plan_attempts_expired(),
@@ -417,10 +440,12 @@ impl PlanError {
         Self::NotYet(reasons::plan_build_failed().with_diagnostic(error))
     }
 
-    /// Creates a [`Self::AboveMaxFee`] from amounts of the network's native asset.
+    /// Creates a [`Self::AboveMaxFee`] from amounts of the network's native asset. A limit of `fee`
+    /// must be enough to confirm.
     pub(crate) fn above_max_fee(network: Network, fee: Amount, max_fee: Amount) -> Self {
         let native = network.native_asset();
-        Self::AboveMaxFee(reasons::plan_above_max_fee(native.amount(fee), native.amount(max_fee)))
+        let cause = reasons::plan_above_max_fee(native.amount(fee), native.amount(max_fee));
+        Self::AboveMaxFee(FeeShortfall { cause, needed: fee })
     }
 
     pub(crate) fn invalid_destination(error: AddressError) -> Self {
@@ -465,7 +490,7 @@ pub(crate) fn check_nonce_headroom(
     let native = request.intent.network().native_asset();
     let reason =
         reasons::plan_max_fee_lacks_headroom(native.amount(max_fee), native.amount(needed));
-    Err(PlanError::AboveMaxFee(reason))
+    Err(PlanError::AboveMaxFee(FeeShortfall { cause: reason, needed }))
 }
 
 /// Returns every attempt that may have been signed, even if the log has no signatures for it.

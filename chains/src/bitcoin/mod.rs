@@ -10,6 +10,7 @@
 
 mod address;
 mod build;
+mod bump_rate;
 mod cash;
 mod decode;
 mod fan_out;

@@ -8,15 +8,17 @@
 use super::{
     Bitcoin, BuildError, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT,
     Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
-    WeightUnits, build, build_batch, cancel, cash, cpfp, fan_out, fee,
+    WeightUnits, build, build_batch,
+    bump_rate::{fee_rate, plan_bump},
+    cancel, cash, cpfp, fan_out, fee,
     multisig::{self, ScriptType},
     replace, select,
     selection::check_bumpable,
     weight_with,
 };
 use crate::{
-    Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, plan::Utxos,
-    threshold::MAX_ECDSA_HASHES,
+    Escalation, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext,
+    plan::Utxos, threshold::MAX_ECDSA_HASHES,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -118,19 +120,26 @@ impl Planner for Bitcoin {
         stuck: &StuckTransfer<'_>,
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network)
             .map_err(PlanError::replacement_failed)?;
-        let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
-        let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
+        // Bitcoin Cash has neither RBF nor CPFP, but a payment that was rejected needs neither.
+        let is_retry =
+            stuck.returns.is_none() && tx_params.escalation().is_some_and(Escalation::is_rejection);
+        if chain.cash && !is_retry && stuck.returns != Some(ReturnPurpose::Cancellation) {
+            return Err(PlanError::NotYet(reasons::plan_fee_bump_unsupported(chain.network)));
+        }
         // The log's paths needn't be verified here, because signers rederive the addresses.
         let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
-        match context.key.plan.protocol.scheme() {
+        plan_bump(chain, stuck, tx_params, |bump| match context.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
                 bump_single_key(chain, context, stuck, &owns, bump)
             }
             KeyScheme::Multisig => bump_multisig(chain, stuck, &owns, bump),
-        }
+        })
+    }
+
+    fn has_fee_market(&self) -> bool {
+        true
     }
 
     fn can_speed_up(&self, network: Network) -> bool {
@@ -144,11 +153,7 @@ impl Planner for Bitcoin {
         tx_params: &crate::TxParams,
     ) -> Option<bool> {
         let chain = Chain::for_network(network).ok()?;
-        // The single-key and multisig parsers each reject the other's format, so try both.
-        let rate = match UnsignedTx::parse(chain, unsigned.as_slice()) {
-            Ok(unsigned) => unsigned.rate(),
-            Err(_) => multisig::UnsignedTx::parse(chain, unsigned.as_slice()).ok()?.rate(),
-        };
+        let rate = fee_rate(chain, unsigned);
         Some(rate? < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
@@ -267,7 +272,11 @@ pub(super) fn select_utxos(
                 scaled.and_then(|scaled| u64::try_from(scaled.checked_div(fee.units())?).ok());
             let lower = lower.map(SatPerKvb).filter(|lower| *lower >= min_rate);
             let over = SelectionError::AboveMaxFee { fee, max_fee };
-            lower.map_or(Err(over), |lower| select(&selection(lower)))
+            match lower.map(|lower| select(&selection(lower))) {
+                // The error names the fee at the market rate, which a new max fee must cover.
+                None | Some(Err(SelectionError::AboveMaxFee { .. })) => Err(over),
+                Some(selected) => selected,
+            }
         }
         selected => selected,
     };
@@ -337,7 +346,7 @@ pub(super) fn build_reason(error: BuildError) -> Reason {
 }
 
 /// Builds the next transaction for a stuck transfer of a single-key or threshold wallet: a fee bump
-/// (RBF), a cancellation or a CPFP child. Bitcoin Cash supports only cancellation.
+/// (RBF), a cancellation or a CPFP child.
 fn bump_single_key(
     chain: &'static Chain,
     context: &WalletContext<'_>,
@@ -345,9 +354,6 @@ fn bump_single_key(
     owns: Ownership<'_>,
     bump: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
-    if chain.cash && stuck.returns != Some(ReturnPurpose::Cancellation) {
-        return Err(PlanError::NotYet(reasons::plan_fee_bump_unsupported(chain.network)));
-    }
     let parse = |attempt: &AttemptAuthorized| {
         UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
     };

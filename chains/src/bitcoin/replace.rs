@@ -84,12 +84,15 @@ impl UnsignedTx {
     pub fn weight(&self) -> Option<WeightUnits> {
         let outputs = &self.psbt.unsigned_tx.output;
         let scripts: Vec<usize> = outputs.iter().map(|paid| paid.script_pubkey.len()).collect();
-        // All inputs of a wallet have the same script type.
-        let input = match self.psbt.inputs.first() {
-            Some(first) if self.chain.cash => cash::input_weight(first)?,
-            Some(_) | None => KEY_PATH_INPUT,
-        };
-        weight_with(input, self.psbt.inputs.len(), &scripts)
+        weight_with(self.input_weight()?, self.psbt.inputs.len(), &scripts)
+    }
+
+    /// Returns the weight of one signed input. All inputs of a wallet have the same script type.
+    fn input_weight(&self) -> Option<WeightUnits> {
+        match self.psbt.inputs.first() {
+            Some(first) if self.chain.cash => cash::input_weight(first),
+            Some(_) | None => Some(KEY_PATH_INPUT),
+        }
     }
 
     /// Returns the fee rate that the transaction will have once signed.
@@ -133,7 +136,7 @@ pub fn replace(
         change: earlier.change(owns).map(|(at, _, _)| at),
         subtract_fee,
         inputs: transaction.input.len(),
-        input_weight: KEY_PATH_INPUT,
+        input_weight: earlier.input_weight().ok_or(FeeBumpError::OutOfRange)?,
     };
     transaction.output = replaced.with_higher_fee(transaction.output, bump)?;
     let mut psbt = build::empty_psbt(transaction)?;

@@ -13,8 +13,8 @@ use super::{
     transaction::{Bundle, CardanoOutput, Input, MAX_BYTES, Transaction},
 };
 use crate::{
-    Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError, WalletContext,
-    bitcoin::CHANGE, family::bad, plan::Utxos,
+    Estimate, FeeShortfall, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError,
+    WalletContext, bitcoin::CHANGE, family::bad, plan::Utxos,
 };
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -404,8 +404,9 @@ impl<'a> Builder<'a> {
         max_fee: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         if cost > max_fee {
-            let reason = reasons::plan_above_max_fee(self.ada(cost), self.ada(max_fee));
-            return Err(PlanError::AboveMaxFee(reason));
+            let cause = reasons::plan_above_max_fee(self.ada(cost), self.ada(max_fee));
+            let needed = Amount::new(cost.into());
+            return Err(PlanError::AboveMaxFee(FeeShortfall { cause, needed }));
         }
         let unsigned = transaction.unsigned()?.into();
         let fee = Amount::new(cost.into());

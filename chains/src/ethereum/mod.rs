@@ -6,6 +6,7 @@
 
 mod address;
 mod assemble;
+mod bump;
 mod call;
 mod encoding;
 mod message;

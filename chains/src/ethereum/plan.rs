@@ -7,7 +7,7 @@
 
 use super::{
     BuildError, Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx,
-    WrittenCall, build, build_transfer, call, cancel, parse_address, write_call,
+    WrittenCall, build, build_transfer, bump::GasBump, call, cancel, parse_address, write_call,
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
@@ -80,12 +80,11 @@ impl Planner for Ethereum {
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
-        let max_fee = max_fee_for_gas(chain, request.intent.max_fee, tx_params)?;
-        let gas = gas_within_max_fee(chain, max_fee, tx_params, wanted)?;
-        let cost = |per_gas: u128| Amount::new(u128::from(gas.limit).saturating_mul(per_gas));
+        let cost = |per_gas: u128| Amount::new(u128::from(limit).saturating_mul(per_gas));
         let other_costs = Amount::new(tx_params.other_costs_reserve());
         let other_costs = other_costs.saturating_add(cost(tx_params.priority_fee));
         check_nonce_headroom(request, cost(tx_params.next_base_fee), other_costs)?;
+        let gas = gas_within_max_fee(chain, request.intent.max_fee, tx_params, wanted)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -104,6 +103,7 @@ impl Planner for Ethereum {
         stuck: &StuckTransfer<'_>,
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
+        let escalation = tx_params.escalation();
         let tx_params: EthereumTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network)
             .map_err(PlanError::replacement_failed)?;
@@ -113,23 +113,9 @@ impl Planner for Ethereum {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
         }
-        let max_fee = max_fee_for_gas(chain, stuck.max_fee, tx_params)?;
-        let max_fee_per_gas = tx_params.max_fee_per_gas().unwrap_or(u128::MAX);
-        let max_priority_fee = tx_params.priority_fee;
-        let bump = |limit| {
-            let market = Gas { limit, max_fee_per_gas, max_priority_fee };
-            Gas::within_max_fee(market, Some(highest), max_fee).map_err(|error| {
-                let BuildError::AboveMaxFee { fee: least, .. } = error else {
-                    return PlanError::AboveMaxFee(build_reason(chain, error));
-                };
-                // Operators raise the max fee to this amount, so it must be enough to confirm, and
-                // not only to replace.
-                let price = tx_params.next_base_fee.saturating_add(max_priority_fee);
-                let gas = least.max(Amount::new(price.saturating_mul(limit.into())));
-                let fee = gas.saturating_add(Amount::new(tx_params.other_costs_reserve()));
-                PlanError::above_max_fee(chain.network, fee, stuck.max_fee)
-            })
-        };
+        let (network, max_fee) = (chain.network, stuck.max_fee);
+        let prices = GasBump { network, market: tx_params, escalation, highest, max_fee };
+        let bump = |limit| prices.gas(limit);
         let plain_gas_limit = gas_limit(tx_params.gas);
         if stuck.cancels()? {
             let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
@@ -204,6 +190,10 @@ impl Planner for Ethereum {
         Some(Amount::new(tx_params.other_costs))
     }
 
+    fn has_fee_market(&self) -> bool {
+        true
+    }
+
     fn can_speed_up(&self, _: Network) -> bool {
         true
     }
@@ -235,21 +225,22 @@ impl Planner for Ethereum {
     }
 }
 
-/// Caps the `wanted` prices at what `max_fee` allows. Fails if the result is below the next block's
-/// base fee.
+/// Caps the `wanted` prices at what `max_fee` allows after the reserve for non-gas costs. Fails if
+/// the result is below the next block's base fee.
 fn gas_within_max_fee(
     chain: Chain,
     max_fee: Amount,
     tx_params: EthereumTxParams,
     wanted: Gas,
 ) -> Result<Gas, PlanError> {
-    let gas = Gas::within_max_fee(wanted, None, max_fee)
-        .map_err(|error| PlanError::AboveMaxFee(build_reason(chain, error)))?;
-    if gas.max_fee_per_gas < tx_params.next_base_fee {
-        let min = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
-        return Err(PlanError::above_max_fee(chain.network, Amount::new(min), max_fee));
-    }
-    Ok(gas)
+    let reserve = Amount::new(tx_params.other_costs_reserve());
+    let budget = max_fee.checked_sub(reserve);
+    let gas = budget.and_then(|budget| Gas::within_max_fee(wanted, None, budget).ok());
+    gas.filter(|gas| gas.max_fee_per_gas >= tx_params.next_base_fee).ok_or_else(|| {
+        let price = tx_params.next_base_fee.saturating_add(tx_params.priority_fee);
+        let needed = Amount::new(price.saturating_mul(wanted.limit.into())).saturating_add(reserve);
+        PlanError::above_max_fee(chain.network, needed, max_fee)
+    })
 }
 
 /// Adds a 25% margin to a gas estimate above [`MIN_GAS`], because contract state or L1 data costs
@@ -273,20 +264,6 @@ fn cold_gas_limit(limit: u64, intent: &Intent, tx_params: EthereumTxParams) -> u
 fn affordable_gas(intent: &Intent, price: u128, tx_params: EthereumTxParams) -> u64 {
     let budget = intent.max_fee.units().saturating_sub(tx_params.other_costs_reserve());
     budget.checked_div(price).and_then(|gas| u64::try_from(gas).ok()).unwrap_or(u64::MAX)
-}
-
-/// Returns the part of `max_fee` that is available for gas, after the reserve for other costs.
-fn max_fee_for_gas(
-    chain: Chain,
-    max_fee: Amount,
-    tx_params: EthereumTxParams,
-) -> Result<Amount, PlanError> {
-    let reserve = Amount::new(tx_params.other_costs_reserve());
-    max_fee.checked_sub(reserve).ok_or_else(|| {
-        let [reserve, max_fee] =
-            [reserve, max_fee].map(|wei| chain.network.native_asset().amount(wei));
-        PlanError::AboveMaxFee(reasons::plan_non_gas_costs_above_max_fee(reserve, max_fee))
-    })
 }
 
 /// Converts a build failure. Those that indicate a bug share one code.

@@ -42,7 +42,8 @@ const NATIVE_UNITS: u32 = 1_500;
 /// associated token account can take more, because its program searches for the address.
 const TOKEN_UNITS: u32 = 100_000;
 
-/// The cap on a retry's compute unit price, as a multiple of the market price.
+/// The cap on a retry's compute unit price, as a multiple of the market price, unless the last
+/// attempt was broadcast and left out. Then only the max fee limits it.
 const MAX_MARKET_PRICES: u64 = 8;
 
 impl Planner for Solana {
@@ -79,6 +80,7 @@ impl Planner for Solana {
         stuck: &StuckTransfer<'_>,
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
+        let escalates = tx_params.escalation().is_some();
         let tx_params: &SolanaTxParams = &tx_params.read()?;
         let intent = &stuck.attempts.request.intent;
         let keys = Keys::derive(context.key, context.from)?;
@@ -87,7 +89,8 @@ impl Planner for Solana {
         // The last attempt may have failed because its price was too low, so double it.
         let highest = earlier.iter().map(|earlier| earlier.unit_price).max().unwrap_or_default();
         let market_price = tx_params.unit_price;
-        let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
+        let max_price =
+            if escalates { u64::MAX } else { market_price.saturating_mul(MAX_MARKET_PRICES) };
         let price = market_price.max(highest.saturating_mul(2).min(max_price));
         let fee_params =
             FeeParams { network: intent.network(), price, market_price, max_fee: stuck.max_fee };
@@ -103,6 +106,10 @@ impl Planner for Solana {
     /// lamport, which would then be a remainder below the rent-exempt minimum.
     fn sweep_remainder(&self) -> Amount {
         Amount::new(MIN_BALANCE)
+    }
+
+    fn has_fee_market(&self) -> bool {
+        true
     }
 
     /// A sweep has two signatures: the deposit address's and the omnibus address's.
@@ -177,11 +184,11 @@ impl FeeParams {
     /// market price doesn't fit.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
         let Self { network, price, market_price, max_fee } = *self;
-        let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
+        let needed = Transaction { unit_price: price, ..draft.clone() }.cost()?;
         let offered = draft.with_capped_price(price, max_fee)?;
         offered
             .filter(|offered| offered.unit_price >= market_price)
-            .ok_or_else(|| PlanError::above_max_fee(network, market_cost, max_fee))
+            .ok_or_else(|| PlanError::above_max_fee(network, needed, max_fee))
     }
 }
 

@@ -10,8 +10,8 @@ use super::{
     transaction::{self, Bound, Bounds, Transaction, cost},
 };
 use crate::{
-    Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
-    family::bad, plan::check_nonce_headroom,
+    Escalation, Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer,
+    WalletContext, family::bad, plan::check_nonce_headroom,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -67,12 +67,13 @@ impl Planner for Starknet {
                 .checked_add(1)
                 .ok_or_else(|| bad("the account's nonce would overflow"))?,
             min_price: 0,
+            escalated_price: 0,
             max_fee: request.intent.max_fee,
         };
         let sender =
             Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
-        let planned = fee_params.plan(sender, Some((&request.intent, &payer.tokens)))?;
         check_nonce_headroom(request, fee_params.current_cost(), Amount::ZERO)?;
+        let planned = fee_params.plan(sender, Some((&request.intent, &payer.tokens)))?;
         Ok((planned, Spends::AccountNonce(ledger_nonce)))
     }
 
@@ -83,11 +84,22 @@ impl Planner for Starknet {
         stuck: &StuckTransfer<'_>,
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
+        let is_rejected = tx_params.escalation().is_some_and(Escalation::is_rejection);
         let tx_params: &StarknetTxParams = &tx_params.read()?;
+        // Offers are multiples of this price, so the same one would be signed again and again.
+        if is_rejected && tx_params.l2_gas == 0 {
+            return Err(PlanError::NotYet(reasons::plan_node_params_invalid()));
+        }
         let sender = context.sender();
         let account = account(sender).map_err(PlanError::replacement_failed)?;
         let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
         let prices = earlier.iter().map(|transaction| transaction.l2_gas().price);
+        let highest = prices.max().unwrap_or_default();
+        let (min_price, escalated_price) = if is_rejected {
+            (highest.saturating_add(1), highest.saturating_mul(2))
+        } else {
+            (min_replacement_price(highest), 0)
+        };
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
         let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
         let nonce = earlier.first().map(|transaction| transaction.nonce);
@@ -95,11 +107,16 @@ impl Planner for Starknet {
             tx_params,
             gas,
             nonce: nonce.ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))?,
-            min_price: min_replacement_price(prices.max().unwrap_or_default()),
+            min_price,
+            escalated_price,
             max_fee: stuck.max_fee,
         };
         let pays = !stuck.cancels()?;
         fee_params.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
+    }
+
+    fn has_fee_market(&self) -> bool {
+        true
     }
 
     fn is_underpriced(
@@ -151,6 +168,8 @@ struct FeeParams<'a> {
     nonce: u64,
     /// The lowest acceptable L2 gas price. 0 unless the transaction replaces another.
     min_price: u128,
+    /// The L2 gas price to aim for after a rejection. Otherwise 0.
+    escalated_price: u128,
     max_fee: Amount,
 }
 
@@ -171,16 +190,18 @@ impl FeeParams<'_> {
         let above_max_fee = |fee| PlanError::above_max_fee(network, fee, self.max_fee);
         let bounds_at = |percent| bounds(self.tx_params, self.gas, percent);
         let current_cost = self.current_cost();
-        let min_percent =
-            self.min_price.saturating_mul(100).div_ceil(self.tx_params.l2_gas.max(1)).max(100);
+        let percent_of_market =
+            |price: u128| price.saturating_mul(100).div_ceil(self.tx_params.l2_gas.max(1));
+        let min_percent = percent_of_market(self.min_price).max(100);
+        let needed_percent = percent_of_market(self.escalated_price).max(min_percent);
         let scaled_max_fee = self.max_fee.units().saturating_mul(100);
         let max_percent = scaled_max_fee.checked_div(current_cost.units()).unwrap_or(min_percent);
         if max_percent < min_percent {
             return Err(above_max_fee(Amount::new(
-                current_cost.units().saturating_mul(min_percent).div_ceil(100),
+                current_cost.units().saturating_mul(needed_percent).div_ceil(100),
             )));
         }
-        bounds_at(OFFER_PERCENT.clamp(min_percent, max_percent))
+        bounds_at(needed_percent.max(OFFER_PERCENT).min(max_percent))
             .ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))
     }
 

@@ -13,8 +13,8 @@ use super::{
     transaction::{BANDWIDTH_COST, Call, NATIVE_COST, Transaction, transfer_tag},
 };
 use crate::{
-    Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
-    plan::all_attempts,
+    Estimate, FeeShortfall, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer,
+    WalletContext, plan::all_attempts,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -55,11 +55,13 @@ impl Planner for Tron {
         // all.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
             let trx = |sun| intent.network().native_asset().amount(sun);
-            return Err(PlanError::AboveMaxFee(reasons::plan_energy_above_max_fee(
+            let cause = reasons::plan_energy_above_max_fee(
                 trx(Amount::new(energy_cost.into())),
                 trx(Amount::new(BANDWIDTH_COST.into())),
                 trx(intent.max_fee),
-            )));
+            );
+            let needed = Amount::new(energy_cost.saturating_add(BANDWIDTH_COST).into());
+            return Err(PlanError::AboveMaxFee(FeeShortfall { cause, needed }));
         }
         let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
         let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };

@@ -1,7 +1,9 @@
 //! Why a transfer waits, is stuck, or can't be planned.
 
 use strongroom_domain::{
-    BlockHash, Network, Reason, Timestamp, TransferId, Txid, reason::AssetAmount, wallet::OutPoint,
+    BlockHash, Network, Reason, Timestamp, TransferId, Txid,
+    reason::{AssetAmount, ReasonParam},
+    wallet::OutPoint,
 };
 
 strongroom_domain::define_reasons! {
@@ -56,9 +58,29 @@ strongroom_domain::define_reasons! {
     withdrawal_would_fail(cause: Reason) =
         "the withdrawal would fail: {cause}",
         next "Ask the recipient to accept it, or cancel the withdrawal";
-    withdrawal_max_fee_too_low(cause: Reason) =
+    withdrawal_max_fee_too_low(cause: Reason, sufficient_max_fee: AssetAmount) =
         "{cause}",
-        next "Propose a higher max fee, or cancel the withdrawal";
+        next "Propose a max fee of {sufficient_max_fee}, or cancel the withdrawal";
+    withdrawal_fee_unaffordable(cause: Reason) =
+        "{cause}, and it can't be raised that far",
+        next "Cancel the withdrawal, unless it can wait for lower fees";
+    max_fee_above_policy(
+        cause: Reason,
+        sufficient_max_fee: AssetAmount,
+        obstacle: Reason,
+        rule: ReasonParam,
+    ) =
+        "{cause}, and the policy doesn't allow a sufficient max fee: {obstacle}",
+        next "Propose a policy whose rule {rule} allows a max fee of {sufficient_max_fee}, and \
+         then propose that max fee. Or wait for lower fees";
+    max_fee_unfunded(cause: Reason, sufficient_max_fee: AssetAmount, obstacle: Reason) =
+        "{cause}, and the funds don't cover a sufficient max fee: {obstacle}",
+        next "Add the missing funds, and then propose a max fee of {sufficient_max_fee}. Or wait \
+         for lower fees";
+    batch_at_max_fee(cause: Reason, sufficient_max_fee: AssetAmount, withdrawal: TransferId) =
+        "the batch's fee can't be bumped: {cause}",
+        next "Propose a max fee of {sufficient_max_fee} for its withdrawal {withdrawal}, or \
+         propose to cancel the batch";
     gas_funding_blocked(cause: Reason) =
         "{cause}",
         next "Send the native asset to the wallet's omnibus address";
@@ -100,14 +122,21 @@ strongroom_domain::define_reasons! {
     stuck_not_replaceable(cause: Reason) =
         "the transaction is stuck: {cause}",
         next "Wait for lower fees, or propose to cancel the transfer";
-    stuck_without_subsidy(cause: Reason, obstacle: Reason) =
+    // It has the next step of `stuck_at_max_fee`, so that the alert stays the same one when other
+    // transfers start to queue behind the transaction.
+    stuck_without_subsidy(cause: Reason, obstacle: Reason, sufficient_max_fee: AssetAmount) =
         "the transaction is stuck ({cause}), and the gas station can't subsidize it: {obstacle}",
-        next "Propose a higher max fee, or fund the gas station and check its limits";
+        next "Propose a max fee of {sufficient_max_fee}, unless it can wait for lower fees";
+    stuck_until_subsidized(cause: Reason, obstacle: Reason, sufficient_subsidy: AssetAmount) =
+        "the transaction is stuck ({cause}), its max fee can't be raised, and the gas station \
+         can't subsidize it: {obstacle}",
+        next "Make sure that the gas station's max fee, daily budget and funds allow a subsidy of \
+         {sufficient_subsidy}";
     awaiting_earlier_nonce(transfer: TransferId) =
-        "waiting for transfer {transfer}, which has an earlier nonce and is underpriced too";
-    stuck_at_max_fee(cause: Reason) =
+        "waiting for transfer {transfer}, which has an earlier nonce";
+    stuck_at_max_fee(cause: Reason, sufficient_max_fee: AssetAmount) =
         "the transaction is stuck: {cause}",
-        next "Propose a higher max fee, or propose to cancel the transfer";
+        next "Propose a max fee of {sufficient_max_fee}, unless it can wait for lower fees";
     stuck_at_fixed_max_fee(cause: Reason) =
         "the transaction is stuck: {cause}",
         next "Propose to cancel the transfer, unless it can wait for lower fees";

@@ -50,13 +50,11 @@ impl Transfers {
         if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
             return Ok(Some(next));
         }
-        let have_fees_risen = rejection.reason == RejectionReason::FeeTooLow && {
-            self.nodes.forget_tx_params(network).await;
-            self.is_underpriced(attempts).await?
-        };
         if attempts.returns.is_some() {
-            if have_fees_risen {
-                return self.replace(id, attempts, attempts.returns).await.map(Some);
+            if let Some(next) =
+                self.escalate_rejected(attempts, attempts.returns, rejection).await?
+            {
+                return Ok(Some(next));
             }
             return self.rejected(id, attempts, rejection).await.map(Some);
         }
@@ -68,6 +66,10 @@ impl Transfers {
         {
             return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reasons::awaiting_inclusion()))));
         }
+        let have_fees_risen = rejection.reason == RejectionReason::FeeTooLow && {
+            self.nodes.forget_tx_params(network).await;
+            self.is_underpriced(attempts).await?
+        };
         // A fee bump that the market has overtaken is no sign of pinning.
         let can_bump_again = have_fees_risen && attempts.current.fee < request.fee_limit();
         let decoded = self
@@ -78,6 +80,12 @@ impl Transfers {
             return Ok(None);
         }
         let child = ReturnPurpose::Cpfp { parent: payment.authorized.attempt };
+        // Without a child, a replacement that pays more may still be accepted.
+        if rejection.reason == RejectionReason::FeeTooLow
+            && !self.can_replace(attempts, Some(child)).await?
+        {
+            return Ok(None);
+        }
         self.replace(id, attempts, Some(child)).await.map(Some)
     }
 
@@ -126,6 +134,11 @@ impl Transfers {
                     return Ok(Next::Wait(wait));
                 }
                 return self.sign(id, attempts, scratch).await;
+            }
+            if let Some(rejection) = &rejection
+                && let Some(next) = self.escalate_rejected(attempts, returns, rejection).await?
+            {
+                return Ok(next);
             }
             let newest = attempts.cpfp_children(parent).last();
             if let Some(child) = newest

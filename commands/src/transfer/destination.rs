@@ -195,7 +195,7 @@ async fn estimate_fee(
             return Err(Refusal::new(ErrorCode::DestinationRejects, reason));
         }
         Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
-        Ok(Err(plan_error)) => match refusal(plan_error) {
+        Ok(Err(plan_error)) => match refusal(transfer.intent.network, plan_error) {
             Some(refusal) => return Err(refusal),
             None => reasons::fee_unknown_funds_reserved(),
         },
@@ -223,15 +223,16 @@ async fn try_plan(
 
 /// Converts a planning error into a refusal that tells the caller what to change. Returns `None` if
 /// the transfer may succeed by the time it is approved.
-fn refusal(plan_error: PlanError) -> Option<Refusal> {
+fn refusal(network: Network, plan_error: PlanError) -> Option<Refusal> {
     let (code, reason) = match plan_error {
         // Change, or funds that other transfers have reserved, may be available by then.
         PlanError::NotYet(_) | PlanError::Expired => return None,
         PlanError::WouldFail(reason) => {
             (ErrorCode::DestinationRejects, reasons::requested_withdrawal_would_fail(reason))
         }
-        PlanError::AboveMaxFee(reason) => {
-            (ErrorCode::MaxFee, reasons::requested_max_fee_too_low(reason))
+        PlanError::AboveMaxFee(shortfall) => {
+            let max_fee = network.native_asset().amount(shortfall.sufficient_max_fee(Amount::ZERO));
+            (ErrorCode::MaxFee, reasons::requested_max_fee_too_low(shortfall.cause, max_fee))
         }
         PlanError::TooLarge(reason) => {
             (ErrorCode::AmountInvalid, reasons::requested_withdrawal_too_large(reason))

@@ -13,11 +13,11 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_chains::{
-    PlanError, PlannedTx, StuckTransfer, TransferContext, TxParams, WalletContext, planner,
+    Escalation, PlanError, PlannedTx, StuckTransfer, TransferContext, TxParams, WalletContext,
+    planner,
 };
 use strongroom_domain::{
     Amount, Bytes, Command, Priority, Refusal, State, SubsidyHeadroom, Timestamp, can_subsidize,
-    governance::Role,
     transfer::{Attempts, ReturnPurpose},
 };
 
@@ -39,7 +39,7 @@ pub(super) fn nonce_queue<'a>(
 
 /// Returns the highest priority of a transfer and those behind it, which can't confirm before it.
 /// Once it has a subsidy, that is at most medium, because the gas station pays the difference.
-fn inherited_priority(state: &State, attempts: &Attempts) -> Priority {
+pub(super) fn inherited_priority(state: &State, attempts: &Attempts) -> Priority {
     let highest = nonce_queue(state, attempts)
         .and_then(|(nonce, queue)| queue.range(nonce..).map(|(_, later)| later.priority()).max());
     let highest = highest.unwrap_or_else(|| attempts.priority());
@@ -65,10 +65,15 @@ impl Replacement<'_> {
     pub(super) fn plan(&self, state: &State, limit: Amount) -> Result<PlannedTx, PlanError> {
         let Self { attempts, returns, tx_params } = *self;
         let request = &attempts.request;
-        let max_fee = limit.saturating_sub(self.lost_fees(state)?);
+        let lost = self.lost_fees(state)?;
+        let max_fee = limit.saturating_sub(lost);
         let context = WalletContext::from_state(state, request.intent.wallet)?.paying(request);
         let stuck = StuckTransfer { attempts, returns, max_fee };
-        planner(request.intent.network())?.replace(&context, &stuck, tx_params)
+        let mut planned = planner(request.intent.network())?.replace(&context, &stuck, tx_params);
+        if let Err(PlanError::AboveMaxFee(shortfall)) = &mut planned {
+            shortfall.needed = shortfall.needed.saturating_add(lost);
+        }
+        planned
     }
 
     pub(super) fn is_underpriced(&self, unsigned: &Bytes) -> bool {
@@ -89,7 +94,8 @@ impl Replacement<'_> {
             Ok(planned) => self.is_underpriced(&planned.unsigned),
             Err(error) => matches!(error, PlanError::AboveMaxFee(_)),
         };
-        is_limited && (must_cancel || self.is_underpriced(&attempts.current.unsigned))
+        let escalates = self.tx_params.escalation().is_some();
+        is_limited && (must_cancel || escalates || self.is_underpriced(&attempts.current.unsigned))
     }
 
     /// Returns the closest underpriced transfer with an earlier nonce.
@@ -128,6 +134,17 @@ impl Transfers {
         self.nodes.tx_params_for(attempts.request.intent.network(), priority).await
     }
 
+    /// Returns whether the next attempt can be planned within the fee limit.
+    pub(super) async fn can_replace(
+        &self,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+    ) -> Result<bool, StepError> {
+        let tx_params = &self.replacement_params(attempts).await?;
+        let replacement = Replacement { attempts, returns, tx_params };
+        Ok(self.bus.read(|state| replacement.plan(state, attempts.request.fee_limit())).is_ok())
+    }
+
     /// Returns whether to bump a transaction in the mempool: a user sped it up, or it `is_stuck`
     /// and pays less than the market.
     pub(super) async fn needs_bump(
@@ -137,13 +154,12 @@ impl Transfers {
     ) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let is_requested = attempts.is_bump_requested();
-        if is_requested && planner(network)?.can_speed_up(network) {
-            let tx_params = &self.replacement_params(attempts).await?;
-            let bump = Replacement { attempts, returns: attempts.returns, tx_params };
-            // An unaffordable bump deserves an alert only if the transaction is underpriced.
-            if self.bus.read(|state| bump.plan(state, attempts.request.fee_limit())).is_ok() {
-                return Ok(true);
-            }
+        // An unaffordable bump deserves an alert only if the transaction is underpriced.
+        if is_requested
+            && planner(network)?.can_speed_up(network)
+            && self.can_replace(attempts, attempts.returns).await?
+        {
+            return Ok(true);
         }
         Ok((is_stuck || is_requested) && self.is_underpriced(attempts).await?)
     }
@@ -155,6 +171,7 @@ impl Transfers {
         &self,
         attempts: &Attempts,
         returns: Option<ReturnPurpose>,
+        escalation: Option<Escalation>,
         planned: &Result<PlannedTx, PlanError>,
     ) -> Result<Option<Next>, StepError> {
         if !self.bus.read(|state| can_subsidize(state, attempts)) {
@@ -164,7 +181,8 @@ impl Transfers {
         // The gas station unblocks the wallet, but doesn't buy anyone a high priority.
         let priority = self.bus.read(|state| inherited_priority(state, attempts));
         let priority = priority.min(Priority::Medium);
-        let tx_params = &self.nodes.tx_params_for(intent.network(), priority).await?;
+        let tx_params = self.nodes.tx_params_for(intent.network(), priority).await?;
+        let tx_params = &tx_params.with_escalation(escalation);
         let replacement = Replacement { attempts, returns, tx_params };
         if !replacement.needs_subsidy(planned) {
             return Ok(None);
@@ -192,9 +210,7 @@ impl Transfers {
             Err(refusal) => refusal,
         };
         // Without a subsidy, first use what is left of the max fee.
-        Ok(planned.as_ref().err().map(|error| {
-            let reason = reasons::stuck_without_subsidy(error.reason(), refusal.reason);
-            self.alert(reason, Role::Initiator)
-        }))
+        let Err(PlanError::AboveMaxFee(shortfall)) = planned else { return Ok(None) };
+        Ok(Some(self.wait_at_max_fee(attempts, shortfall, Some(refusal.reason))))
     }
 }

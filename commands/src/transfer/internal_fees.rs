@@ -46,13 +46,13 @@ impl Transfers {
     /// continue with `planned`.
     pub(super) async fn extend_fee_limit(
         &self,
-        attempts: &Attempts,
-        returns: Option<ReturnPurpose>,
+        replacement: &Replacement<'_>,
         planned: &Result<PlannedTx, PlanError>,
     ) -> Result<Option<Next>, StepError> {
+        let Replacement { attempts, returns, tx_params } = *replacement;
         let mut alert = None;
         if attempts.request.is_automatic()
-            && let Some(cost) = self.required_limit(attempts, returns, planned).await?
+            && let Some(cost) = self.required_limit(replacement, planned)
         {
             let follow_up = follow_up_cost(attempts, cost);
             match self.raise_internal_max_fee(&attempts.request, cost, follow_up).await? {
@@ -61,7 +61,7 @@ impl Transfers {
                 None => {}
             }
         }
-        Ok(match self.subsidize(attempts, returns, planned).await? {
+        Ok(match self.subsidize(attempts, returns, tx_params.escalation(), planned).await? {
             Some(Next::Wait(wait)) if wait.alert.is_some() && alert.is_some() => alert,
             Some(next) => Some(next),
             // First use what is left of the max fee.
@@ -70,26 +70,19 @@ impl Transfers {
     }
 
     /// Returns the fee limit that a replacement needs, if the current one is what holds it back.
-    async fn required_limit(
+    fn required_limit(
         &self,
-        attempts: &Attempts,
-        returns: Option<ReturnPurpose>,
+        replacement: &Replacement<'_>,
         planned: &Result<PlannedTx, PlanError>,
-    ) -> Result<Option<Amount>, StepError> {
-        let tx_params = &self.replacement_params(attempts).await?;
-        let replacement = Replacement { attempts, returns, tx_params };
-        let limit = attempts.request.fee_limit();
-        let cost = self.bus.read(|state| market_cost(state, &replacement));
-        Ok(match planned {
-            Ok(planned) => {
-                cost.filter(|cost| *cost > limit && replacement.is_underpriced(&planned.unsigned))
-            }
-            // A node can demand more than the market fee.
-            Err(PlanError::AboveMaxFee { .. }) => {
-                cost.map(|cost| if cost > limit { cost } else { limit.saturating_add(limit) })
-            }
-            Err(_) => None,
-        })
+    ) -> Option<Amount> {
+        let limit = replacement.attempts.request.fee_limit();
+        let cost = || self.bus.read(|state| market_cost(state, replacement));
+        let required = match planned {
+            Ok(planned) if replacement.is_underpriced(&planned.unsigned) => cost(),
+            Err(PlanError::AboveMaxFee(shortfall)) => cost().max(Some(shortfall.needed)),
+            Ok(_) | Err(_) => None,
+        };
+        required.filter(|required| *required > limit)
     }
 
     /// Raises the max fee of a grant or revocation that `cause` keeps from being planned. Other

@@ -12,6 +12,7 @@
 //! | broadcast | `watch`: wait until it has enough confirmations, and record that | a lookup that is retried |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that conflicts with the earlier ones | nothing, or the attempt |
 //! | broadcast, at its max fee, and automatic | `internal_fees`: raise the max fee, after a gas top-up if necessary | nothing, the top-up or the increase |
+//! | rejected for its fee, or left out of many blocks | `escalate`: the same, at twice the price | nothing, or the attempt |
 //! | broadcast, at its max fee, and blocking later nonces | `fees`: have the gas station subsidize it | nothing, or the subsidy |
 //!
 //! **The point of no return** is when the last required signer responds to the request for its part
@@ -28,12 +29,15 @@ mod call;
 mod cosigners;
 mod cpfp;
 mod destination;
+mod escalate;
 mod failure;
 mod fees;
 mod give_up;
 mod internal_fees;
+mod max_fee;
 mod overdue;
 mod plan;
+mod queue;
 mod reorg;
 mod replace;
 mod resimulate;
@@ -41,6 +45,7 @@ mod sequencer;
 mod sign;
 mod signing_failed;
 mod spender;
+mod steady_alert;
 mod submit;
 mod watch;
 
@@ -52,7 +57,9 @@ pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt
 
 use self::{
     batch::Gathering,
+    queue::MinedTransfers,
     sign::Signing,
+    steady_alert::LastAlert,
     watch::{OnChain, Watching},
 };
 use crate::{
@@ -116,6 +123,7 @@ pub struct Transfers {
     lookups: BTreeMap<Network, Semaphore>,
     /// Locked while a transfer of the wallet is planned, so that no two choose the same funds.
     planning: Mutex<BTreeMap<WalletId, Arc<tokio::sync::Mutex<Gathering>>>>,
+    mined: MinedTransfers,
 }
 
 /// A transfer's in-memory state between steps. Everything that must survive a restart is in the
@@ -126,6 +134,7 @@ pub struct TransferScratch {
     watching: Watching,
     /// When the transfer stops letting a fan-out go first.
     yields_until: Option<Timestamp>,
+    last_alert: Option<LastAlert>,
 }
 
 impl Job for Transfers {
@@ -218,7 +227,8 @@ impl Job for Transfers {
             return Ok(Next::Done);
         }
         let result = self.advance(*id, &transfer, scratch).await;
-        let next = self.follow_up(*id, &transfer, result, &mut scratch.watching).await?;
+        let result = self.follow_up(*id, &transfer, result, &mut scratch.watching).await;
+        let next = self.keep_alert(*id, &transfer, result, &mut scratch.last_alert)?;
         // An automatic transfer has no recipient to notify.
         let payment = transfer.attempts().filter(|attempts| !attempts.request.is_automatic());
         let undone = payment.and_then(|attempts| attempts.undone.as_ref());
@@ -253,6 +263,7 @@ impl Transfers {
             nodes,
             settings,
             planning: Mutex::default(),
+            mined: MinedTransfers::default(),
         }
     }
 
@@ -265,6 +276,7 @@ impl Transfers {
         // Any attempt that was ever signed can be in a block, even one that was later replaced, so
         // check the chain before anything else.
         let on_chain = self.check_chain(id, transfer, &mut scratch.watching).await?;
+        self.mined.set(id, matches!(on_chain, OnChain::Over(_)));
         if let OnChain::Over(next) = on_chain {
             return Ok(next);
         }

@@ -29,9 +29,12 @@ impl Transfers {
 }
 
 /// Returns whether a wait has no alert, and no known end such as a block height or a time lock's
-/// expiry.
+/// expiry. A wait in a nonce queue doesn't count, because the head of the queue has the alert.
 fn is_open_ended(wait: &StateReason, next_poll: Timestamp) -> bool {
-    wait.alert.is_none() && wait.height.is_none() && wait.until.is_none_or(|end| end <= next_poll)
+    wait.alert.is_none()
+        && wait.reason.code() != "awaiting_earlier_nonce"
+        && wait.height.is_none()
+        && wait.until.is_none_or(|end| end <= next_poll)
 }
 
 /// Returns enough time for another transaction, such as a sweep, to be included and confirmed.

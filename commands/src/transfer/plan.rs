@@ -20,7 +20,9 @@ use std::{
     task::Poll,
     time::Duration,
 };
-use strongroom_chains::{Estimate, Payer, PlanError, PlannedTx, TxParams, key_address, planner};
+use strongroom_chains::{
+    Estimate, FeeShortfall, Payer, PlanError, PlannedTx, TxParams, key_address, planner,
+};
 use strongroom_domain::{
     Command, Intent, Reason, Refusal, SignerId, Spends, Timestamp, Tokens, TransferId, WalletId,
     governance::Role,
@@ -252,8 +254,8 @@ impl Transfers {
             PlanError::WouldFail(reason) if is_payment => {
                 (reasons::withdrawal_would_fail(reason), Role::Initiator)
             }
-            PlanError::AboveMaxFee(reason) if is_payment => {
-                (reasons::withdrawal_max_fee_too_low(reason), Role::Initiator)
+            PlanError::AboveMaxFee(shortfall) if is_payment => {
+                (self.max_fee_too_low(request, shortfall).await?, Role::Initiator)
             }
             PlanError::AboveMaxFee { .. } if request.allows().is_some() => {
                 return self.raise_allowance_max_fee(request, plan_error.reason()).await;
@@ -267,13 +269,16 @@ impl Transfers {
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
                 (reasons::internal_transfer_would_fail(reason), Role::Officer)
             }
-            PlanError::WouldFail(reason) | PlanError::AboveMaxFee(reason) if would_be_repeated => {
+            PlanError::WouldFail(reason)
+            | PlanError::AboveMaxFee(FeeShortfall { cause: reason, .. })
+                if would_be_repeated =>
+            {
                 (reasons::token_sweep_blocked(reason), Role::Officer)
             }
             // The `internal_transfers` job requests another one that is worth the new fees and
             // doesn't fail.
             PlanError::WouldFail(reason)
-            | PlanError::AboveMaxFee(reason)
+            | PlanError::AboveMaxFee(FeeShortfall { cause: reason, .. })
             | PlanError::Impossible(reason) => {
                 return self.fail(id, reason, Vec::new()).await;
             }

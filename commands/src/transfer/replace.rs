@@ -8,6 +8,7 @@
 
 use super::{
     Transfers,
+    escalate::Stall,
     fees::Replacement,
     wait_for_key,
     watch::{OnChain, Watching},
@@ -17,7 +18,7 @@ use crate::{
     lookup::{active_wallet, key_and_participants},
     reasons,
 };
-use strongroom_chains::{Estimate, PlanError, PlannedTx, TransferContext, planner};
+use strongroom_chains::{Escalation, Estimate, PlanError, PlannedTx, TransferContext, planner};
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId,
     governance::Role,
@@ -25,7 +26,7 @@ use strongroom_domain::{
     needs_cancellation,
     transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
 };
-use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
+use strongroom_rpc::{PendingReason, RejectionReason, TransactionStatus};
 
 /// Returns whether the current attempt must be replaced by a cancellation.
 pub(super) fn must_be_canceled(state: &State, transfer: &Transfer) -> bool {
@@ -56,7 +57,10 @@ impl Transfers {
         let returns = attempts.returns.filter(|returns| *returns == ReturnPurpose::Cancellation);
         match on_chain {
             OnChain::Rejected(rejection) => {
-                let repeated = self.rejected_again(attempts, &rejection, watching).await?;
+                if let Some(next) = self.escalate_rejected(attempts, returns, &rejection).await? {
+                    return Ok(next);
+                }
+                let repeated = watching.rejected_again(attempts, &rejection);
                 let is_too_old = matches!(
                     rejection.reason,
                     RejectionReason::FeeTooLow | RejectionReason::Expired
@@ -70,8 +74,21 @@ impl Transfers {
                 if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
                     return Ok(next);
                 }
-                if self.needs_bump(attempts, self.is_stuck(tip, watching)).await? {
-                    return self.replace(id, attempts, attempts.returns).await;
+                let is_stuck = self.is_stuck(tip, watching);
+                let needs_bump = self.needs_bump(attempts, is_stuck).await?;
+                let earlier_stall = watching.stall.take();
+                if is_stuck && !needs_bump {
+                    if let Some(wait) = self.wait_in_queue(attempts) {
+                        return Ok(wait);
+                    }
+                    watching.stall =
+                        Some(Stall::observe(earlier_stall, attempts.current.attempt, tip));
+                }
+                let escalates =
+                    watching.stall.is_some_and(|stall| self.should_escalate(attempts, &stall, tip));
+                if needs_bump || escalates {
+                    let escalation = escalates.then_some(Escalation::Stalled);
+                    return self.replace_with(id, attempts, attempts.returns, escalation).await;
                 }
                 let cache = &mut watching.failure;
                 if let Some(next) = self.failed_while_pending(attempts, cache).await {
@@ -85,20 +102,6 @@ impl Transfers {
                 Err(StepError::Failed(reasons::signed_transaction_missing()))
             }
         }
-    }
-
-    /// Like [`Watching::rejected_again`], but returns `None` for a fee rejection if fees have risen
-    /// since the attempt was planned, because another attempt can pay more.
-    pub(super) async fn rejected_again(
-        &self,
-        attempts: &Attempts,
-        rejection: &BroadcastRejection,
-        watching: &mut Watching,
-    ) -> Result<Option<BroadcastRejection>, StepError> {
-        let repeated = watching.rejected_again(attempts, rejection);
-        let pays_too_little =
-            repeated.as_ref().is_some_and(|last| last.reason == RejectionReason::FeeTooLow);
-        Ok(if pays_too_little && self.is_underpriced(attempts).await? { None } else { repeated })
     }
 
     async fn wait_in_mempool(&self, attempts: &Attempts) -> Result<Next, StepError> {
@@ -133,7 +136,7 @@ impl Transfers {
         self.nodes.forget_tx_params(network).await;
         let ends_transfer = network.has_own_node() && attempts.request.is_automatic();
         let returns = if ends_transfer { Some(ReturnPurpose::Cancellation) } else { returns };
-        self.replace(id, attempts, returns).await
+        self.replace_with(id, attempts, returns, self.escalation_after_expiry(id)).await
     }
 
     /// Authorizes a fee bump, a cancellation or a CPFP child. After a crash here, either nothing
@@ -143,6 +146,17 @@ impl Transfers {
         id: TransferId,
         attempts: &Attempts,
         returns: Option<ReturnPurpose>,
+    ) -> Result<Next, StepError> {
+        self.replace_with(id, attempts, returns, None).await
+    }
+
+    /// Like [`Self::replace`], but an `escalation` takes the price above the market.
+    pub(super) async fn replace_with(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+        escalation: Option<Escalation>,
     ) -> Result<Next, StepError> {
         if let Some(wait) = self.frozen_or_unfunded(&attempts.request, returns) {
             return Ok(self.cancel_unfunded(id, attempts).await?.unwrap_or(Next::Wait(wait)));
@@ -162,7 +176,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let network = attempts.request.intent.network();
-        let tx_params = &self.replacement_params(attempts).await?;
+        let tx_params = &self.replacement_params(attempts).await?.with_escalation(escalation);
         let next_number = attempts.current.attempt.saturating_add(1);
         let replacement = Replacement { attempts, returns, tx_params };
         let planned = self.bus.read(|state| {
@@ -174,20 +188,20 @@ impl Transfers {
             Ok(planned) => planned,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        if let Some(next) = self.extend_fee_limit(attempts, returns, &planned).await? {
+        let planned = self.with_current_limit(&replacement, planned).await;
+        if let Some(next) = self.extend_fee_limit(&replacement, &planned).await? {
             return Ok(next);
         }
-        let planned = self.with_current_limit(&replacement, planned).await;
         let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
-            Err(plan_error) => return self.not_replaced(id, attempts, cancels, plan_error).await,
+            Err(plan_error) => return self.not_replaced(id, attempts, plan_error).await,
         };
         // Without this simulation, signers would keep signing attempts that the node then rejects.
         let node = self.node(network)?;
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
             let reason = reasons::plan_simulation_failed(&reason);
-            return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
+            return self.not_replaced(id, attempts, PlanError::WouldFail(reason)).await;
         }
         if let Some(wait) = self.too_few_admitted(&key, &participants) {
             return Ok(Next::Wait(wait));
@@ -210,17 +224,15 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        cancels: bool,
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
         let reason = match plan_error {
             PlanError::Expired => {
                 return self.expire_attempts(id, attempts.request.intent.network()).await;
             }
-            PlanError::AboveMaxFee(reason) if cancels || attempts.request.is_automatic() => {
-                reasons::stuck_at_fixed_max_fee(reason)
+            PlanError::AboveMaxFee(shortfall) => {
+                return Ok(self.wait_at_max_fee(attempts, &shortfall, None));
             }
-            PlanError::AboveMaxFee(reason) => reasons::stuck_at_max_fee(reason),
             PlanError::WouldFail(reason) => reasons::stuck_replacement_would_fail(reason),
             PlanError::NotYet(reason)
             | PlanError::TooLarge(reason)

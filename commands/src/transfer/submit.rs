@@ -56,7 +56,10 @@ impl Transfers {
         if let Some(next) = self.cpfp_after_rejection(id, attempts, &rejection, watching).await? {
             return Ok(next);
         }
-        let repeated = self.rejected_again(attempts, &rejection, watching).await?;
+        if let Some(next) = self.escalate_rejected(attempts, attempts.returns, &rejection).await? {
+            return Ok(next);
+        }
+        let repeated = watching.rejected_again(attempts, &rejection);
         match rejection.reason {
             // It was planned with fees or an expiry that are now stale.
             RejectionReason::FeeTooLow | RejectionReason::Expired => match repeated {

@@ -21,6 +21,7 @@ use self::locate::{Lookup, Tracking};
 use super::{
     Transfers,
     cpfp::PendingChild,
+    escalate::Stall,
     failure::FailureCache,
     submit::{Transaction, searchable, submit},
 };
@@ -68,6 +69,8 @@ pub(super) struct Watching {
     /// The node's last rejection for a reason other than expiry.
     last_rejection: Option<RememberedRejection>,
     pub(super) failure: FailureCache,
+    /// Set while the current attempt is stuck although it pays the market fee and is next in line.
+    pub(super) stall: Option<Stall>,
 }
 
 struct RememberedRejection {

@@ -10,9 +10,6 @@ crate::define_reasons! {
     plan_max_fee_lacks_headroom(max_fee: AssetAmount, needed: AssetAmount) =
         "the max fee of {max_fee} must be at least {needed} to cover twice the current base fee \
          plus the priority fee, because a stuck transaction would block the wallet's later nonces";
-    plan_non_gas_costs_above_max_fee(reserve: AssetAmount, max_fee: AssetAmount) =
-        "the reserve of {reserve} for the network's non-gas costs exceeds the max fee of \
-         {max_fee}";
     plan_energy_above_max_fee(energy: AssetAmount, bandwidth: AssetAmount, max_fee: AssetAmount) =
         "the token contract needs {energy} of energy, plus up to {bandwidth} for bandwidth, but \
          the max fee is {max_fee} and must also cover rented energy";

@@ -31,9 +31,10 @@ crate::define_reasons! {
     requested_withdrawal_would_fail(cause: Reason) =
         "the withdrawal would fail: {cause}",
         next "Ask the recipient to accept it, or change the destination or amount";
-    requested_max_fee_too_low(cause: Reason) =
+    requested_max_fee_too_low(cause: Reason, sufficient_max_fee: AssetAmount) =
         "{cause}",
-        next "Set a higher max fee if the policy allows it, or wait for lower fees";
+        next "Set a max fee of {sufficient_max_fee} if the policy allows it, or wait for lower \
+         fees";
     requested_withdrawal_too_large(cause: Reason) =
         "{cause}",
         next "Split it into several smaller withdrawals";

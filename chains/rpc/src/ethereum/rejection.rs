@@ -2,7 +2,7 @@
 //!
 //! An unrecognized error remains an error, and the caller retries.
 
-use crate::{RejectionReason, verdict::Verdict};
+use crate::{BroadcastRejection, RejectionReason, verdict::Verdict};
 
 /// "Server error" (EIP-1474). geth and most other clients use it for every rejected transaction.
 const SERVER_ERROR: i64 = -32000;
@@ -79,10 +79,37 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     }
 }
 
+impl BroadcastRejection {
+    /// Returns the priority fee per gas that an EVM node's pool demands, in wei, if the message
+    /// names it as geth and its forks do.
+    pub fn min_priority_fee(&self) -> Option<u128> {
+        let message = self.message.as_str();
+        let (_, rest) = match message.split_once("gas tip cap ") {
+            Some((_, details)) => details.split_once("minimum needed ")?,
+            None => message.split_once("tip needed ")?,
+        };
+        rest.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Verdict, verdict};
     use crate::RejectionReason::{FeeTooLow, InsufficientFunds, Invalid, Superseded};
+
+    #[test]
+    fn the_minimum_tip_is_read_from_a_rejection() {
+        for (message, expected) in [
+            ("transaction gas price below minimum: gas tip cap 1, minimum needed 25", Some(25)),
+            ("transaction underpriced: tip needed 30, tip permitted 1", Some(30)),
+            ("intrinsic gas too low: gas 21000, minimum needed 21512", None),
+            ("transaction underpriced", None),
+        ] {
+            let rejection =
+                crate::BroadcastRejection { reason: FeeTooLow, message: message.to_owned() };
+            assert_eq!(rejection.min_priority_fee(), expected, "{message}");
+        }
+    }
 
     #[test]
     fn an_unknown_refusal_stays_an_error() {

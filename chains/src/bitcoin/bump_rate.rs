@@ -1,0 +1,79 @@
+//! Chooses the fee rate of a replacement, cancellation or CPFP child.
+
+use super::{BitcoinTxParams, Chain, FeeBump, SatPerKvb, UnsignedTx, multisig};
+use crate::{Escalation, PlanError, PlannedTx, StuckTransfer, TxParams};
+use strongroom_domain::{
+    Amount, Bytes,
+    transfer::{AttemptAuthorized, Attempts, ReturnPurpose},
+};
+
+/// Prices the next attempt of `stuck`, and has `build` create its transaction.
+pub(super) fn plan_bump(
+    chain: &'static Chain,
+    stuck: &StuckTransfer<'_>,
+    tx_params: &TxParams,
+    build: impl Fn(FeeBump) -> Result<PlannedTx, PlanError>,
+) -> Result<PlannedTx, PlanError> {
+    let BitcoinTxParams { per_kvb, floor_per_kvb } = tx_params.read()?;
+    let escalation = tx_params.escalation();
+    let rate = target_rate(chain, stuck, SatPerKvb(per_kvb.max(floor_per_kvb)), escalation);
+    let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
+    let planned = build(bump);
+    if !matches!(planned, Err(PlanError::AboveMaxFee(_))) {
+        return planned;
+    }
+    // BIP 125's minimum increase doesn't apply if the mempool has nothing to replace.
+    if escalation.is_some_and(Escalation::is_rejection)
+        && let Ok(last) = build(FeeBump { replaced: None, ..bump })
+        && Some(last.fee) > bump.replaced
+        && fee_rate(chain, &last.unsigned) >= Some(SatPerKvb(floor_per_kvb))
+    {
+        return Ok(last);
+    }
+    // If this fails too, a higher max fee isn't the remedy.
+    let unlimited = build(FeeBump { max_fee: Amount::new(u128::MAX), ..bump })?;
+    let parent_fee = parent(stuck.attempts, stuck.returns).map_or(Amount::ZERO, |paid| paid.fee);
+    let needed = unlimited.fee.saturating_add(parent_fee);
+    Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee))
+}
+
+fn target_rate(
+    chain: &'static Chain,
+    stuck: &StuckTransfer<'_>,
+    market: SatPerKvb,
+    escalation: Option<Escalation>,
+) -> SatPerKvb {
+    // If the attempt is below the market, that explains why it doesn't confirm.
+    let Some(current) = current_rate(chain, stuck.attempts).filter(|rate| *rate >= market) else {
+        return market;
+    };
+    if escalation.is_some() {
+        return SatPerKvb(current.0.saturating_mul(2));
+    }
+    // A child that follows a rejected replacement aims for the same rate.
+    if matches!(stuck.returns, Some(ReturnPurpose::Cpfp { .. })) { current } else { market }
+}
+
+/// Returns the current attempt's fee rate. A CPFP child counts together with its parent.
+fn current_rate(chain: &'static Chain, attempts: &Attempts) -> Option<SatPerKvb> {
+    let parse = |attempt: &AttemptAuthorized| UnsignedTx::parse(chain, attempt.unsigned.as_slice());
+    match parent(attempts, attempts.returns) {
+        Some(payment) => parse(payment).ok()?.package_rate(&parse(&attempts.current).ok()?),
+        None => fee_rate(chain, &attempts.current.unsigned),
+    }
+}
+
+/// Returns the payment that `returns` names as a CPFP child's parent.
+fn parent(attempts: &Attempts, returns: Option<ReturnPurpose>) -> Option<&AttemptAuthorized> {
+    let Some(ReturnPurpose::Cpfp { parent }) = returns else { return None };
+    attempts.complete.get(&parent).map(|signed| &signed.authorized)
+}
+
+/// Returns the fee rate of any wallet's unsigned transaction.
+pub(super) fn fee_rate(chain: &'static Chain, unsigned: &Bytes) -> Option<SatPerKvb> {
+    // The single-key and multisig parsers each reject the other's format, so try both.
+    match UnsignedTx::parse(chain, unsigned.as_slice()) {
+        Ok(unsigned) => unsigned.rate(),
+        Err(_) => multisig::UnsignedTx::parse(chain, unsigned.as_slice()).ok()?.rate(),
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps a transfer's alert open while its cause is only out of sight. Otherwise each node error
+//! and each dip in fees would close the alert, and the next step would notify users of a new one.
+
+use super::{SHORT_WAIT, Transfers};
+use crate::worker::{Next, StateReason, StepError, after};
+use std::time::Duration;
+use strongroom_domain::{TransferId, transfer::Transfer};
+use tokio::time::Instant;
+
+/// How long an alert stays open after a step last found its cause.
+const MAX_AGE: Duration = Duration::from_mins(30);
+
+/// The codes of the errors that reveal nothing about a transfer.
+const NODE_ERRORS: [&str; 5] = [
+    "node_behind",
+    "node_lacks_block",
+    "node_request_failed",
+    "node_tip_unknown",
+    "service_unavailable",
+];
+
+/// The alert that a transfer's step last raised.
+pub(super) struct LastAlert {
+    wait: StateReason,
+    /// The transfer at that time. Any change to it may be the remedy.
+    transfer: Transfer,
+    time: Instant,
+}
+
+impl Transfers {
+    /// Returns a step's `result`, or the last alert if the result doesn't show that it is over.
+    pub(super) fn keep_alert(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        result: Result<Next, StepError>,
+        last: &mut Option<LastAlert>,
+    ) -> Result<Next, StepError> {
+        // An alert without a deadline has its cause in the log, which no node can hide.
+        if let Ok(Next::Wait(wait)) = &result
+            && wait.alert.is_some()
+            && wait.until.is_some()
+        {
+            let (wait, transfer) = (wait.clone(), transfer.clone());
+            *last = Some(LastAlert { wait, transfer, time: Instant::now() });
+            return result;
+        }
+        let is_inconclusive = |alert: &LastAlert| match &result {
+            Ok(Next::Wait(wait)) => {
+                let is_about_fees = alert.wait.reason.param("sufficient_max_fee").is_some();
+                is_about_fees && wait.alert.is_none() && !self.mined.contains(id)
+            }
+            Err(StepError::Unavailable(reason) | StepError::Failed(reason)) => {
+                NODE_ERRORS.contains(&reason.code())
+            }
+            Ok(Next::Continue | Next::Done) | Err(StepError::Corrupt(_)) => false,
+        };
+        *last = last.take().filter(|alert| {
+            is_inconclusive(alert) && alert.transfer == *transfer && alert.time.elapsed() < MAX_AGE
+        });
+        let Some(alert) = last else { return result };
+        if let Err(error) = &result {
+            tracing::warn!(transfer = %id, %error, "a step failed, so its alert stays open");
+        }
+        let retry_at = after(self.bus.now(), self.settings.look_every.min(SHORT_WAIT));
+        Ok(Next::Wait(alert.wait.clone().until(retry_at)))
+    }
+}

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
     CommandError, Request,
-    transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
+    transfer::{FeeEstimate, check_payment, check_speed_up, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
     AccountId, Actor, AddressPath, Amount, Asset, Command, ErrorCode, Event, Intent, ProposalId,
@@ -109,7 +109,8 @@ fn recovery_operations() -> [Operation; 2] {
                 "Switches an unconfirmed transaction to high priority, and bumps its fee at once.",
                 "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
                  also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or \
-                 `broadcast`. To speed up a member of a batch, use the batch's ID.",
+                 `broadcast`. To speed up a member of a batch, use the batch's ID. Without `max_fee`, it is \
+                 refused if the fee can't be bumped.",
             )
             .roles(&[Role::Initiator, Role::Officer])
             .step_up()
@@ -598,18 +599,21 @@ impl Application {
         let max_fee = (request.max_fee, request.max_fee_decimal.as_deref());
         let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
         let command = Command::SpeedUpTransfer { transfer, user: caller.user };
-        let Some(max_fee) = max_fee else {
-            self.execute(&caller, idempotency, command, Value::Null).await?;
-            return self.written(&caller, transfer).await;
-        };
-        // This takes two entries. The proposal comes first and carries the idempotency key, so that
-        // a refused or repeated request bumps no fee.
         let key = idempotency.clone().into_key(&caller);
         let is_new = self.bus().stored_outcome(&key).await?.is_none();
         if is_new {
             let now = self.bus().now();
             self.bus().read(|state| decide(state, command.clone(), now))?;
         }
+        let Some(max_fee) = max_fee else {
+            if is_new {
+                check_speed_up(self.bus(), &self.0.parts.nodes, self.worker(), transfer).await?;
+            }
+            self.execute(&caller, idempotency, command, Value::Null).await?;
+            return self.written(&caller, transfer).await;
+        };
+        // This takes two entries. The proposal comes first and carries the idempotency key, so that
+        // a refused or repeated request bumps no fee.
         let subject = RaiseMaxFee { transfer, max_fee }.into();
         self.propose(&caller, idempotency, subject, None).await?;
         if is_new {

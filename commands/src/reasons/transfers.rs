@@ -140,6 +140,20 @@ strongroom_domain::define_reasons! {
     stuck_at_fixed_max_fee(cause: Reason) =
         "the transaction is stuck: {cause}",
         next "Propose to cancel the transfer, unless it can wait for lower fees";
+    speed_up_above_max_fee(cause: Reason, sufficient_max_fee: AssetAmount) =
+        "the transaction can't be sped up: {cause}",
+        next "Speed it up with a max fee of {sufficient_max_fee}";
+    speed_up_impossible(cause: Reason) =
+        "the transaction can't be sped up: {cause}";
+    speed_up_unsupported(network: Network) =
+        "a pending transaction on {network} can't be sped up",
+        next "Wait. The server makes another attempt if this one can't confirm";
+    speed_up_pending() =
+        "the fee bump of the last speed-up is still pending",
+        next "Wait for that attempt, and then speed it up again if necessary";
+    speed_up_after_cpfp() =
+        "the node has rejected a replacement, and the transaction already has a CPFP child",
+        next "Wait. If it doesn't confirm, the server tries to bump the child's fee";
     awaiting_transaction_expiry(expires_at: Timestamp) =
         "waiting for an earlier transaction to expire at {expires_at}";
     expired_attempt_on_chain(attempt: u32, txid: &Txid) =

@@ -44,6 +44,7 @@ mod resimulate;
 mod sequencer;
 mod sign;
 mod signing_failed;
+mod speed_up;
 mod spender;
 mod steady_alert;
 mod submit;
@@ -54,6 +55,7 @@ pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
 pub(crate) use destination::estimate;
 pub use destination::{FeeEstimate, check_payment, default_max_fee, pays_contract};
 pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure};
+pub use speed_up::check_speed_up;
 
 use self::{
     batch::Gathering,

@@ -12,6 +12,7 @@
 mod account_costs;
 mod fan_out;
 mod limits;
+mod pricing;
 
 use super::{
     CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,

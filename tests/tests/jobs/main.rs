@@ -23,6 +23,7 @@ mod gas_station;
 mod http;
 mod keys;
 mod lookups;
+mod max_fees;
 mod nodes;
 mod offline_sessions;
 mod records;

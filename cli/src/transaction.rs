@@ -5,7 +5,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    IdOrLabel,
+    Amount, IdOrLabel,
     key::{KeyScheme, Protocol},
 };
 use strongroom_terminal::{CliOutput, Table};
@@ -23,6 +23,10 @@ use crate::{
 const BEFORE_SIGNING: [&str; 3] = ["pending_screening", "pending_approval", "approved"];
 /// The states in which a valid signature may exist, but the chain hasn't confirmed it.
 const IN_FLIGHT: [&str; 3] = ["signing", "signed", "broadcast"];
+/// Where a transaction that waits for a higher max fee has the one that the server suggests.
+const SUFFICIENT_MAX_FEE: &str = "unverified.state_reason.params.sufficient_max_fee.amount";
+/// Where a stuck batch has the member to which that max fee applies.
+const MEMBER_TO_RAISE: &str = "unverified.state_reason.params.withdrawal";
 
 #[derive(Subcommand)]
 pub(crate) enum TransactionCommand {
@@ -55,14 +59,15 @@ pub(crate) enum TransactionCommand {
     /// Propose a higher max fee for a transaction.
     ///
     /// This also works before signing, when a transaction waits for fees to fall.
-    #[command(after_help = "Example:\n  \
+    #[command(after_help = "Examples:\n  \
+        strongroom transaction raise-max-fee dc78800d\n  \
         strongroom transaction raise-max-fee dc78800d \"0.002 BTC\"")]
     RaiseMaxFee {
         #[command(flatten)]
         transaction: TransactionArgument,
-        /// The new max fee.
+        /// The new max fee. Default: the one that the transaction's alert suggests.
         #[arg(value_name = "AMOUNT")]
-        max_fee: Quantity,
+        max_fee: Option<Quantity>,
     },
     /// Cancel a transaction.
     ///
@@ -148,16 +153,7 @@ impl TransactionCommand {
                 speed_up(session, &transaction.transaction, max_fee.as_ref(), stdout)
             }
             Self::RaiseMaxFee { transaction, max_fee } => {
-                let (id, before) = session.fetch(&TRANSACTION, &transaction.transaction)?;
-                let max_fee = max_fee.in_native_asset(before.parse("network")?)?;
-                let action = json!({ "raise_max_fee": { "max_fee": max_fee } });
-                propose_recovery(
-                    session,
-                    id,
-                    &action,
-                    &format!("raise the max fee of {}", describe(&before)),
-                    stdout,
-                )
+                raise_max_fee(session, &transaction.transaction, max_fee.as_ref(), stdout)
             }
             Self::Cancel(cancel) => cancel.run(session, stdout),
             Self::Stop { transaction, reason } => {
@@ -310,6 +306,7 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         ("Batch", transaction.short_id("batch_id")),
         ("Priority", transaction.text("priority")),
         ("Max fee", transaction.native_amount("max_fee", network)),
+        ("Sufficient max fee", transaction.native_amount(SUFFICIENT_MAX_FEE, network)),
         ("Fee", transaction.native_amount("fee", network)),
         ("Txid", transaction.text("txid")),
         ("Block", transaction.text("block_height")),
@@ -321,8 +318,12 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
             transaction.at("unverified.state_reason.code").as_str(),
             Some("awaiting_observers" | "failed_in_block" | "internal_transfer_failed_in_block")
         );
-    if transaction.at("state") == "broadcast" && !is_mined {
-        let id = transaction.suffix("id");
+    let id = transaction.suffix("id");
+    if !transaction.at(SUFFICIENT_MAX_FEE).is_null() {
+        stdout.hint(format_args!(
+            "\nTo propose the sufficient max fee, run: strongroom transaction raise-max-fee {id}"
+        ));
+    } else if transaction.at("state") == "broadcast" && !is_mined {
         stdout.hint(format_args!("\nTo bump its fee, run: strongroom transaction speed-up {id}"));
     }
     Ok(())
@@ -354,6 +355,34 @@ fn signed_by(session: &Session, details: &Value) -> String {
         name => name,
     });
     names.collect::<Vec<_>>().join(", ")
+}
+
+fn raise_max_fee(
+    session: &Session,
+    reference: &IdOrLabel,
+    max_fee: Option<&Quantity>,
+    stdout: &mut CliOutput<'_>,
+) -> Result<()> {
+    let (id, before) = session.fetch(&TRANSACTION, reference)?;
+    let network = before.parse("network")?;
+    let described = describe(&before);
+    let max_fee: Amount = match max_fee {
+        Some(max_fee) => max_fee.in_native_asset(network)?,
+        None if before.at(SUFFICIENT_MAX_FEE).is_null() => bail!(
+            "{described} isn't waiting for a higher max fee: give an amount, or name its batch if it has one"
+        ),
+        None => before.parse(SUFFICIENT_MAX_FEE)?,
+    };
+    let (id, described) = match before.parse::<uuid::Uuid>(MEMBER_TO_RAISE) {
+        Ok(member) => {
+            (member, format!("withdrawal {} in {described}", before.short_id(MEMBER_TO_RAISE)))
+        }
+        Err(_) => (id, described),
+    };
+    let action = json!({ "raise_max_fee": { "max_fee": max_fee } });
+    let shown = action.native_amount("raise_max_fee.max_fee", network);
+    let phrase = format!("raise the max fee of {described} to {shown}");
+    propose_recovery(session, id, &action, &phrase, stdout)
 }
 
 fn speed_up(

@@ -222,8 +222,15 @@ fn transfer_actions(
 ) -> Vec<AlertAction> {
     let page = |fragment| format!("/withdrawals/{id}{fragment}");
     let mut actions = Vec::new();
-    if transfer.attempts().is_some() {
+    let params = &alert.unverified.reason.params;
+    if let Some(rule) = params.get("rule").and_then(Value::as_str) {
+        actions.push(action("View rule", crate::stuck::rule_link(rule), "read_policy"));
+    } else if params.get("sufficient_max_fee").is_some_and(Value::is_object) {
+        actions.push(action("Raise the max fee…", page("#speed-up"), "propose_recovery_action"));
+    } else if transfer.attempts().is_some() {
         actions.push(action("Speed up…", page("#speed-up"), "speed_up_transfer"));
+    }
+    if transfer.attempts().is_some() {
         actions.push(action("Cancel…", page("#cancel"), "propose_recovery_action"));
     }
     if let Some(request) = transfer.request()

@@ -3,26 +3,27 @@
 
 use askama::Template;
 use serde_json::{Value, json};
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, rest::encoded};
+use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Network, ProposalId, State, TransferId, governance::Role, proposal::Proposal,
+    Amount, Network, ProposalId, State, TransferId,
+    governance::Role,
+    proposal::{Proposal, RaiseMaxFee},
     wallet::Funds,
 };
 use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
     escape::{Markup, markup},
-    format::{Tone, exact_time, explorer_link, full_amount, plain, short_id, state_as},
+    format::{
+        Tone, capitalized, exact_time, explorer_link, full_amount, plain, short_id, state_as,
+    },
     frame::PageContext,
     withdrawal::asset_and_value,
 };
 
-/// The new max fees that the dialog offers, as percentages of the current one.
-const ABOVE_MAX_FEE: [(u128, &str); 2] =
-    [(200, "Twice the max fee"), (500, "Five times the max fee")];
-/// Those that it offers instead if the required fee is known, as percentages of that.
-const ABOVE_REQUIRED_FEE: [(u128, &str); 2] =
-    [(110, "Enough for the current rate"), (150, "Recommended, in case fees keep rising")];
+/// The multiples of the current max fee that the dialog offers if the server suggests none.
+const MULTIPLES: [(u128, &str); 2] = [(2, "Twice the max fee"), (5, "Five times the max fee")];
 /// The most queued withdrawals that are listed.
 const MAX_QUEUED: usize = 10;
 
@@ -63,13 +64,19 @@ impl RecoveryActions {
             })
         });
         // An approved withdrawal can be waiting for fees to fall, or a batched one holding its batch back.
-        let is_raisable = !is_batch && (is_unconfirmed(row) || row.text("state") == "approved");
+        let is_raisable = !row.get("initiator").is_null()
+            && (is_unconfirmed(row) || row.text("state") == "approved");
+        let has_fee_bumps = row.read::<Network>("network").is_ok_and(|network| {
+            planner(network).is_ok_and(|planner| planner.can_speed_up(network))
+        });
         Self {
-            can_bump: is_actionable && context.may("speed_up_transfer"),
-            can_raise: is_raisable
+            can_bump: is_actionable
+                && has_fee_bumps
+                && sufficient_max_fee(row).is_none()
+                && context.may("speed_up_transfer"),
+            can_raise: (is_raisable || member_to_raise(row).is_some())
                 && may_propose
-                && is_initiator
-                && !row.get("initiator").is_null(),
+                && is_initiator,
             can_cancel_on_chain: is_actionable && may_propose,
             pending_request: request,
         }
@@ -101,8 +108,15 @@ struct Dialogs<'a> {
     id: &'a str,
     actions: &'a RecoveryActions,
     max_fee: Markup,
-    /// What confirming would cost now, if that exceeds the max fee.
-    required: Option<Markup>,
+    network: Network,
+    /// The transfer whose max fee the dialog raises: this one, or a member of this batch.
+    raised: TransferId,
+    /// The name of the request's field for the new max fee.
+    field: &'static str,
+    /// Why the max fee is too low, and what to do about it.
+    explanation: Option<String>,
+    /// The page of the policy rule that forbids a sufficient max fee.
+    rule_link: Option<String>,
     higher: Vec<MaxFeeChoice>,
     cancellation: String,
 }
@@ -113,33 +127,56 @@ pub(super) fn dialogs(
     row: &Row,
     actions: &RecoveryActions,
 ) -> Result<Markup, ApiError> {
-    let native_asset = row.read::<Network>("network")?.native_asset();
+    let network: Network = row.read("network")?;
+    let native_asset = network.native_asset();
     let current: Amount = row.read("max_fee")?;
+    let raised = member_to_raise(row).map_or_else(|| row.read("transaction"), Ok)?;
     let shown = |amount| full_amount(&context.tokens, amount, native_asset);
-    let required = required_fee(row.get("state_reason")).filter(|fee| *fee > current);
-    let (base, steps) = required.map_or((current, ABOVE_MAX_FEE), |fee| (fee, ABOVE_REQUIRED_FEE));
-    let choice = |(percent, title): (u128, &'static str)| {
-        let max_fee = Amount::new(base.units().checked_mul(percent)?.div_ceil(100));
+    let sufficient = sufficient_max_fee(row);
+    let times = |factor: u128| Amount::new(current.units().saturating_mul(factor));
+    let offers = match sufficient {
+        Some(max_fee) => vec![(max_fee, "Sufficient max fee")],
+        None => MULTIPLES.into_iter().map(|(factor, title)| (times(factor), title)).collect(),
+    };
+    let choice = |(max_fee, title): (Amount, &'static str)| {
+        let raise = RaiseMaxFee { transfer: raised, max_fee };
+        context.state(|state| raise.check_possible(state)).ok()?;
         let value = asset_and_value(context, max_fee, native_asset);
         Some(MaxFeeChoice { title, max_fee, shown: shown(max_fee), value })
     };
+    let rule = reason_text(row, "/params/rule").filter(|_| context.may("read_policy"));
     Ok(markup(&Dialogs {
         id: row.text("transaction"),
         actions,
         max_fee: shown(current),
-        required: required.map(shown),
-        higher: steps.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
+        network,
+        raised,
+        field: if actions.can_bump { "max_fee" } else { "action.raise_max_fee.max_fee" },
+        explanation: sufficient.and(reason_text(row, "/message")).map(capitalized),
+        rule_link: rule.map(rule_link),
+        higher: offers.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
         cancellation: json!({ "action": { "cancel_on_chain": {} } }).to_string(),
     }))
 }
 
-/// Returns the fee that the server would have to pay, if a state reason or its cause names one.
-fn required_fee(reason: &Value) -> Option<Amount> {
-    let params = reason.get("params")?;
-    if reason.get("code")? == "plan_above_max_fee" {
-        return params.get("fee")?.get("amount")?.as_str()?.parse().ok();
-    }
-    required_fee(params.get("cause")?)
+/// Returns the page that shows a policy rule.
+pub(super) fn rule_link(rule: &str) -> String {
+    format!("/policy?q={}", encoded(rule))
+}
+
+/// Returns the string at a JSON pointer into a transfer's state reason.
+fn reason_text<'a>(row: &'a Row, pointer: &str) -> Option<&'a str> {
+    row.get("state_reason").pointer(pointer).and_then(Value::as_str)
+}
+
+/// Returns the max fee that the transfer's alert suggests.
+fn sufficient_max_fee(row: &Row) -> Option<Amount> {
+    reason_text(row, "/params/sufficient_max_fee/amount")?.parse().ok()
+}
+
+/// Returns the member of a stuck batch to which the [`sufficient_max_fee`] applies.
+fn member_to_raise(row: &Row) -> Option<TransferId> {
+    reason_text(row, "/params/withdrawal")?.parse().ok()
 }
 
 #[derive(Template)]

@@ -28,7 +28,7 @@ const READERS: [&str; 7] = [
 const OTHER_KEYS: [(&str, &str); 7] = [
     ("transfers.rs", "members"),
     ("security.rs", "note"),
-    ("stuck.rs", "cause"),
+    ("alerts.rs", "sufficient_max_fee"),
     ("approvals.rs", "transfer"),
     ("freezes.rs", "freezes"),
     ("operation.rs", "description"),

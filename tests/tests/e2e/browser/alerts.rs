@@ -184,8 +184,8 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     act_on(&browser, "is stuck", "Cancel…");
     browser.await_text("#cancel", "Request approval");
     browser.goto(&strongroom.server.page("/security"));
-    act_on(&browser, "is stuck", "Speed up…");
-    browser.await_text("#speed-up", "Confirming now costs about");
+    act_on(&browser, "is stuck", "Raise the max fee…");
+    browser.await_text("#speed-up", "Sufficient max fee");
     browser.await_text("section[aria-labelledby='queued']", "1 can’t confirm before it");
     browser.click_on("Confirm");
     browser.await_text("main", "awaits its approvers");

@@ -58,7 +58,7 @@ fn outlast_a_fee_spike(stage: &Stage<'_>) -> String {
     stage.run("strongroom status");
 
     stage.step("A quorum raises its max fee, and the server replaces the transaction");
-    stage.run(&format!("strongroom transaction raise-max-fee {} \"0.015 ETH\"", stuck.name));
+    stage.run(&format!("strongroom transaction raise-max-fee {}", stuck.name));
     stage.note("The two approval bots approve it.");
     let paid = stage.await_paid(&stuck);
     set_base_fee(1);

@@ -23,8 +23,8 @@ use tokio::time::timeout;
 /// waiting.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The default max fee is this multiple of the estimate, because fees can rise before inclusion.
-const MAX_FEE_FACTOR: u128 = 3;
+/// The default max fee is this multiple of the estimate, so that a tenfold spike needs no vote.
+const MAX_FEE_FACTOR: u128 = 10;
 /// A quarter of the policy's limit counts as enough for a payment whose fee is uncertain.
 const AMPLE_DIVISOR: u128 = 4;
 
@@ -77,7 +77,7 @@ pub async fn check_payment(
     }
 }
 
-/// Returns the max fee for a transfer whose initiator sets none: three times the estimate or,
+/// Returns the max fee for a transfer whose initiator sets none: ten times the estimate or,
 /// without an estimate, the most that the policy allows.
 ///
 /// The result is lowered to what the account and the wallet can afford. The intent's own max fee is

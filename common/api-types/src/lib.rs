@@ -60,7 +60,7 @@ pub struct RequestTransaction {
     /// Makes this a contract call, in which the contract may take `amount` of `asset`. For a
     /// function that takes no funds, specify an amount of 0 in the network's native asset.
     pub call: Option<RequestedCall>,
-    /// The maximum network fee, in base units of the network's native asset. Default: three times
+    /// The maximum network fee, in base units of the network's native asset. Default: ten times
     /// the estimated fee, and on UTXO networks at least a quarter of the policy's limit; without an
     /// estimate, the policy's limit. The fee is capped at the account's balance and at the policy's
     /// limit.

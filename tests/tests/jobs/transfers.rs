@@ -226,7 +226,7 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
 
 /// The policy allows a max fee that exceeds the wallet's balance.
 #[test]
-fn the_default_max_fee_is_three_times_the_planned_fee() {
+fn the_default_max_fee_is_ten_times_the_planned_fee() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
@@ -243,9 +243,9 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
             let request =
                 Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
             let estimate = check_payment(&bus, &nodes, &request).await.unwrap();
-            assert_eq!(estimate, FeeEstimate::Planned(Amount::new(max_fee.units() / 3)));
+            assert_eq!(estimate, FeeEstimate::Planned(Amount::new(max_fee.units() / 10)));
         }
-        // A client who can pay the fee, but not three times as much, isn't refused.
+        // A client who can pay the fee, but not ten times as much, isn't refused.
         let usual = default_max_fee(&bus, &nodes, &wallet.intent(1_000_000, 0), INITIATOR).await;
         let left = usual.units() / 2;
         let intent = wallet.intent(1_000_000_000 - left, 0);

@@ -18,16 +18,12 @@ fn amount(row: &Value, field: &str) -> u128 {
     text(row, field).parse().unwrap()
 }
 
-/// Broadcasts a withdrawal with the default max fee, and then raises the base fee eightfold.
+/// Broadcasts a withdrawal with a max fee of 63 gwei per gas, and then raises the base fee to 80.
 /// Returns its ID and max fee.
 fn withdraw_before_spike(strongroom: &Deployment, payment: &Payment) -> (String, u128) {
     let desk = &strongroom.desk;
     set_base_fee(strongroom, 10);
-    // Outlast the server's fee cache, from which the default max fee is computed.
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    let mut request = desk.request(payment);
-    request["max_fee"] = Value::Null;
-    let transfer = desk.start_transfer(&request);
+    let transfer = desk.start_withdrawal(&payment.with_max_fee(21_000 * 63 * GWEI));
     let details = desk.wait_for(&transfer, &["broadcast"]);
     set_base_fee(strongroom, 80);
     // It blocks nothing yet, so it gets no subsidy.

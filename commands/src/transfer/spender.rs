@@ -4,7 +4,7 @@
 //! may also have signed it twice, for example after the log was restored from a backup. Where the
 //! txid depends on the signatures, the transaction is found by what it spends.
 
-use super::{Transfers, destination::address_at, sign::signed_attempt, submit::retryable};
+use super::{Transfers, destination::address_at, sign::signed_attempt};
 use crate::{
     lookup, reasons,
     worker::{Next, StepError},
@@ -31,7 +31,7 @@ impl Transfers {
             return Ok(None);
         };
         for (query, candidates) in queries {
-            let Some(found) = node.find_attempt(&query).await.map_err(retryable)? else { continue };
+            let Some(found) = node.find_attempt(&query).await? else { continue };
             let Some((attempt, signed)) = self.identify(attempts, &candidates, &found)? else {
                 // Without a txid in the query, it is simply a foreign transaction.
                 if let Some(candidate) = candidates.first().filter(|_| query.id.is_some()) {

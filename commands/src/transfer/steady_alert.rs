@@ -10,15 +10,6 @@ use tokio::time::Instant;
 /// How long an alert stays open after a step last found its cause.
 const MAX_AGE: Duration = Duration::from_mins(30);
 
-/// The codes of the errors that reveal nothing about a transfer.
-const NODE_ERRORS: [&str; 5] = [
-    "node_behind",
-    "node_lacks_block",
-    "node_request_failed",
-    "node_tip_unknown",
-    "service_unavailable",
-];
-
 /// The alert that a transfer's step last raised.
 pub(super) struct LastAlert {
     wait: StateReason,
@@ -50,10 +41,10 @@ impl Transfers {
                 let is_about_fees = alert.wait.reason.param("sufficient_max_fee").is_some();
                 is_about_fees && wait.alert.is_none() && !self.mined.contains(id)
             }
-            Err(StepError::Unavailable(reason) | StepError::Failed(reason)) => {
-                NODE_ERRORS.contains(&reason.code())
+            Err(StepError::Unavailable(_)) => true,
+            Ok(Next::Continue | Next::Done) | Err(StepError::Failed(_) | StepError::Corrupt(_)) => {
+                false
             }
-            Ok(Next::Continue | Next::Done) | Err(StepError::Corrupt(_)) => false,
         };
         *last = last.take().filter(|alert| {
             is_inconclusive(alert) && alert.transfer == *transfer && alert.time.elapsed() < MAX_AGE

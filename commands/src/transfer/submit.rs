@@ -43,7 +43,7 @@ impl Transfers {
         let node = self.node(network)?;
         let tip = self.tip(network)?;
         let transaction = searchable(signed, tip.height, watching);
-        let Some(rejection) = submit(node, &transaction).await.map_err(retryable)? else {
+        let Some(rejection) = submit(node, &transaction).await? else {
             tracing::info!(transfer = %id, transaction = transaction.signed.id.as_str(), "submitted");
             watching.submitted(tip);
             if !matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
@@ -87,7 +87,7 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let seen_height = self.tip(network)?.height;
-        if node.tip().await.map_err(retryable)?.height < seen_height {
+        if node.tip().await?.height < seen_height {
             let reason = reasons::node_behind(network, seen_height);
             return Err(StepError::Unavailable(reason));
         }
@@ -141,15 +141,13 @@ impl Transfers {
         // The highest block that has the required confirmations.
         let blocks = self.tip(network)?.height.saturating_add(1);
         let Some(height) = blocks.checked_sub(required.into()) else { return Ok(None) };
-        let Some(message) = node.is_spent(&from, &spends, height).await.map_err(retryable)? else {
+        let Some(message) = node.is_spent(&from, &spends, height).await? else {
             return Ok(None);
         };
         // Query the node only after fixing the height, so that any attempt of ours up to that block
         // is found.
         for SignedAttempt { signed, .. } in attempts.complete.values() {
-            if node.status(&signed.transaction, height).await.map_err(retryable)?
-                != TransactionStatus::Unknown
-            {
+            if node.status(&signed.transaction, height).await? != TransactionStatus::Unknown {
                 return Ok(None);
             }
         }
@@ -168,15 +166,6 @@ const fn rejection_name(reason: RejectionReason) -> &'static str {
         RejectionReason::Undeliverable => "undeliverable",
         RejectionReason::Invalid => "invalid",
     }
-}
-
-/// Converts the error of a lookup or broadcast. An unrecognized error response, such as geth's while
-/// it builds its index, is an outage of the node, and must not set the transfer aside.
-pub(super) fn retryable(error: NodeError) -> StepError {
-    if matches!(error, NodeError::Rejected { .. }) {
-        return StepError::Unavailable(reasons::node_request_failed().with_diagnostic(error));
-    }
-    error.into()
 }
 
 /// Adds the height from which nodes search for a signed attempt.

@@ -638,6 +638,9 @@ struct Scheduled {
     /// The item was woken during its step, so the step may have read stale state.
     woken: bool,
     last_step: Instant,
+    /// The number of consecutive steps with any error, which determines the backoff.
+    errors: u32,
+    /// How many of those weren't outages.
     failures: u32,
     /// When the current run of steps that request a delayed alert began.
     delayed_since: Option<Instant>,
@@ -676,6 +679,7 @@ impl Schedule {
                     started_at: Timestamp::EPOCH,
                     woken: false,
                     last_step: now,
+                    errors: 0,
                     failures: 0,
                     delayed_since: None,
                 }
@@ -691,7 +695,7 @@ impl Schedule {
             scheduled.woken |= scheduled.due.is_none();
             scheduled.until = None;
             if let Some(before) = scheduled.due {
-                let earliest = scheduled.last_step + min_interval(scheduled.failures);
+                let earliest = scheduled.last_step + min_interval(scheduled.errors);
                 let due = before.min(earliest.max(Instant::now()));
                 self.due.remove(&(before, item.clone()));
                 self.due.insert((due, item));
@@ -743,9 +747,12 @@ impl Schedule {
         let unavailable =
             matches!(result, Err(StepError::Unavailable(_))).then(|| job.dependency_of(&item));
         let is_error = result.is_err();
-        scheduled.failures = if is_error { scheduled.failures.saturating_add(1) } else { 0 };
+        scheduled.errors = if is_error { scheduled.errors.saturating_add(1) } else { 0 };
+        if unavailable.is_none() {
+            scheduled.failures = if is_error { scheduled.failures.saturating_add(1) } else { 0 };
+        }
         scheduled.until = None;
-        let retry = backoff(scheduled.failures);
+        let retry = backoff(scheduled.errors);
         let (delay, wait) = match result {
             Ok(Next::Done) if !woken => {
                 self.items.remove(&item);
@@ -906,6 +913,11 @@ impl From<ReadError> for StepError {
 impl From<NodeError> for StepError {
     fn from(error: NodeError) -> Self {
         let reason = reasons::node_request_failed().with_diagnostic(&error);
-        if error.is_unavailable() { Self::Unavailable(reason) } else { Self::Failed(reason) }
+        match error {
+            // The node's clients handle the error responses that concern the item. Any other one,
+            // such as geth's while it builds its index, must not set the item aside.
+            NodeError::Unavailable { .. } | NodeError::Rejected { .. } => Self::Unavailable(reason),
+            NodeError::Malformed { .. } | NodeError::WrongChain { .. } => Self::Failed(reason),
+        }
     }
 }

@@ -89,6 +89,18 @@ fn unavailable() -> Result<Next, StepError> {
     Err(StepError::unavailable("no response"))
 }
 
+#[tokio::test(start_paused = true)]
+async fn outages_do_not_count_toward_setting_an_item_aside() {
+    let (worker, steps) = start(1, |_, step| match step {
+        1..=8 => unavailable(),
+        9 => Err(StepError::failed("a truncated response")),
+        _ => Ok(Next::Done),
+    });
+    sleep(Duration::from_secs(59)).await;
+    assert!(worker.handle().alerts().is_empty());
+    assert_eq!(steps.load(Ordering::Relaxed), 10);
+}
+
 /// Each unavailable dependency raises a single alert.
 #[tokio::test(start_paused = true)]
 async fn an_unavailable_service_is_retried_without_limit() {

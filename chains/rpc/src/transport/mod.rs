@@ -51,6 +51,19 @@ const MESSAGE_LIMIT: usize = 300;
 const IN_WARMUP: i64 = -28;
 /// "Limit exceeded" (EIP-1474): a provider's rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
+/// How the errors of an overloaded or lagging backend begin. They have no code of their own. A
+/// contract can't imitate them, because nodes prefix its revert reason.
+const TRANSIENT_ERRORS: [&str; 9] = [
+    "header not found",
+    "internal error",
+    "internal server error",
+    "rate limit",
+    "request timed out",
+    "service temporarily unavailable",
+    "service unavailable",
+    "too many requests",
+    "unknown block",
+];
 /// Starknet's `VALIDATION_FAILURE` and `UNEXPECTED_ERROR`, whose messages are fixed.
 const CAUSE_IN_DATA: [i64; 2] = [55, 63];
 
@@ -64,6 +77,13 @@ struct RpcErrorObject {
 }
 
 impl RpcErrorObject {
+    /// Returns whether the error concerns the node rather than the call, so that a retry can succeed.
+    fn is_transient(&self) -> bool {
+        let message = self.message.to_lowercase();
+        matches!(self.code, IN_WARMUP | LIMIT_EXCEEDED)
+            || TRANSIENT_ERRORS.iter().any(|start| message.starts_with(start))
+    }
+
     /// Returns the message, followed by the cause if only `data` has it.
     fn into_text(self) -> String {
         match self.data.as_str().filter(|_| CAUSE_IN_DATA.contains(&self.code)) {
@@ -443,10 +463,10 @@ impl Transport {
             }
         };
         if let Some(fault) = reply.error {
-            return Err(match fault.code {
-                IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(fault.message),
-                code => self.rejected(method, code, &fault.into_text()),
-            });
+            if fault.is_transient() {
+                return Err(self.unavailable(fault.message));
+            }
+            return Err(self.rejected(method, fault.code, &fault.into_text()));
         }
         if reply.id != id {
             return Err(self.malformed(method, "its ID doesn't match the request"));

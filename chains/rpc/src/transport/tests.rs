@@ -105,6 +105,8 @@ async fn only_idempotent_calls_are_retried_after_an_outage() {
         http("500 Internal Server Error", "out of order"),
         http("429 Too Many Requests", ""),
         http("500 Internal Server Error", warming_up),
+        http("200 OK", r#"{"id":1,"error":{"code":-32603,"message":"Internal error"}}"#),
+        http("200 OK", r#"{"id":1,"error":{"code":-32000,"message":"header not found"}}"#),
         String::new(),
         "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{".to_owned(),
     ] {

@@ -1,7 +1,7 @@
 //! Determines which of a transfer's attempts the node has, with few requests and in limited time.
 
 use super::ChainLook;
-use crate::{reasons, transfer::submit::retryable, worker::StepError};
+use crate::{reasons, worker::StepError};
 use std::time::Duration;
 use strongroom_domain::{Command, Timestamp, Txid, deposit::BlockRef, transfer::SignedAttempt};
 use strongroom_rpc::{ChainNode, RejectionReason, TransactionStatus};
@@ -151,7 +151,7 @@ impl<'a> ChainLook<'a> {
             return true;
         }
         let height = block.height;
-        let request = async { self.node.block_hash(height).await.map_err(retryable) };
+        let request = async { self.node.block_hash(height).await.map_err(StepError::from) };
         let hash = self.within(BRIEF, request).await;
         let is_included = hash.is_ok_and(|hash| hash.as_ref() == Some(&block.hash));
         if is_included {
@@ -183,7 +183,7 @@ impl<'a> ChainLook<'a> {
                 Ok(Some(TransactionStatus::InMempool)) => in_mempool = in_mempool.or(Some(attempt)),
                 Ok(Some(TransactionStatus::Unknown)) => {}
                 Ok(None) => absence = absence.and(Ok(Lookup::Unindexed)),
-                Err(error) => absence = Err(retryable(error)),
+                Err(error) => absence = Err(error.into()),
             }
         }
         in_mempool
@@ -244,7 +244,7 @@ impl<'a> ChainLook<'a> {
             return Ok(recent);
         }
         let approved_at = self.attempts.request.approved_at.unwrap_or(Timestamp::EPOCH);
-        tracking.since = Some(self.node.search_start(approved_at).await.map_err(retryable)?);
+        tracking.since = Some(self.node.search_start(approved_at).await?);
         self.look_up(&signed, tracking.since).await
     }
 }

@@ -7,7 +7,7 @@ use super::{
     ChainLook, OnChain, Watching,
     locate::{BRIEF, Discovery, Lookup, unfinished},
 };
-use crate::{transfer::submit::retryable, worker::StepError};
+use crate::worker::StepError;
 use strongroom_chains::TransferContext;
 use strongroom_domain::transfer::SignedAttempt;
 use strongroom_rpc::{BroadcastOutcome, RejectionReason};
@@ -117,7 +117,7 @@ impl ChainLook<'_> {
                 continue;
             }
             let signed = self.transaction(attempt, watching).signed;
-            let outcome = self.node.submit(&signed, self.tip.height).await.map_err(retryable)?;
+            let outcome = self.node.submit(&signed, self.tip.height).await?;
             if let BroadcastOutcome::Rejected(rejection) = outcome {
                 is_underpriced |= rejection.reason == RejectionReason::FeeTooLow;
                 newest_rejection.get_or_insert(rejection);

@@ -12,11 +12,13 @@ use crate::{
 /// after that was established, because the transaction may have been mined just in time.
 pub(crate) fn after_expiry(status: &TransactionStatus) -> BroadcastOutcome {
     match status {
-        TransactionStatus::InBlock(_) => BroadcastOutcome::AlreadyKnown,
-        TransactionStatus::InMempool | TransactionStatus::Unknown => {
-            Verdict::Rejected(RejectionReason::Expired)
-                .with_message("the chain is past the transaction's expiry")
+        // Solana and Tron report a mined transaction as pending until its block is final, which on a
+        // lagging replica can be after the expiry. On Tron, a replacement would then pay again.
+        TransactionStatus::InBlock(_) | TransactionStatus::InMempool => {
+            BroadcastOutcome::AlreadyKnown
         }
+        TransactionStatus::Unknown => Verdict::Rejected(RejectionReason::Expired)
+            .with_message("the chain is past the transaction's expiry"),
     }
 }
 

@@ -7,7 +7,7 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    BroadcastOutcome, NodeError, RejectionReason, TransactionStatus,
+    BroadcastOutcome, NodeError, RejectionReason,
     expiry::{after_expiry, before_expiry},
     transport::shorten,
     verdict::{Verdict, interpret},
@@ -110,13 +110,7 @@ impl SolanaNode {
             Err(error) => interpret(error, verdict),
         };
         match self.has_expired(signed).await {
-            Some(true) => Ok(match self.transaction_status(&signed.id).await? {
-                // It is in a block that isn't finalized yet.
-                TransactionStatus::InMempool => BroadcastOutcome::AlreadyKnown,
-                status @ (TransactionStatus::InBlock(_) | TransactionStatus::Unknown) => {
-                    after_expiry(&status)
-                }
-            }),
+            Some(true) => Ok(after_expiry(&self.transaction_status(&signed.id).await?)),
             Some(false) => before_expiry(&self.rpc, response?),
             // A needless replacement is safe, because both attempts create the same receipt.
             None => response,

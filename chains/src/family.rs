@@ -111,6 +111,17 @@ pub trait ChainFamily: MessageScheme {
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError>;
 
+    /// Like [`Self::assemble`], for a transaction that may already be on the network. The
+    /// signatures of other transactions that only prepare it are then optional.
+    fn assemble_published(
+        &self,
+        sender: Sender<'_>,
+        unsigned: &Bytes,
+        signatures: &[[u8; 64]],
+    ) -> Result<SignedTx, TransactionError> {
+        self.assemble(sender, unsigned, signatures)
+    }
+
     /// Verifies that `raw` is `unsigned` with valid signatures from the wallet's key or cosigners.
     fn check_signed(
         &self,
@@ -120,7 +131,7 @@ pub trait ChainFamily: MessageScheme {
     ) -> Result<SignedTx, TransactionError> {
         let refuse = || bad("the bytes are not this transaction with signatures");
         let signatures = self.signatures(raw).ok_or_else(refuse)?;
-        let assembled = self.assemble(sender, unsigned, &signatures)?;
+        let assembled = self.assemble_published(sender, unsigned, &signatures)?;
         if assembled.raw == *raw { Ok(assembled) } else { Err(refuse()) }
     }
 

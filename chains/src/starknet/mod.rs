@@ -110,6 +110,18 @@ impl ChainFamily for Starknet {
     ) -> Result<SignedTx, TransactionError> {
         let account = account(sender)?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
+        check_count(signatures, transaction.messages(&account).len())?;
+        self.assemble_published(sender, unsigned, signatures)
+    }
+
+    fn assemble_published(
+        &self,
+        sender: Sender<'_>,
+        unsigned: &Bytes,
+        signatures: &[[u8; 64]],
+    ) -> Result<SignedTx, TransactionError> {
+        let account = account(sender)?;
+        let transaction = Transaction::parse(&account, unsigned.as_slice())?;
         let messages = transaction.messages(&account);
         // A first payment that was found on chain has only its own signature. Its account is
         // deployed by then, and only one of the other two was ever published.

@@ -113,7 +113,9 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
         let sent = submission(Network::STARKNET, assembled.raw.as_slice()).unwrap();
         assert_eq!((&sent.payment["calldata"], &sent.payment["signature"]), (calldata, signature));
         assert_eq!(sent.first.is_some(), transaction.nonce == 1, "{name}");
-        let found = Starknet.assemble(sender, unsigned, &signatures[..1]).unwrap();
+        let without_deployment = Starknet.assemble(sender, unsigned, &signatures[..1]);
+        assert_eq!(without_deployment.is_err(), transaction.nonce == 1, "{name}");
+        let found = Starknet.assemble_published(sender, unsigned, &signatures[..1]).unwrap();
         assert_eq!(Starknet.check_signed(sender, unsigned, &found.raw).unwrap().id, *id, "{name}");
         for wrong in [&[[7; 64]][..], &[], &[signatures, vec![[7; 64]]].concat()] {
             assert!(Starknet.assemble(sender, unsigned, wrong).is_err(), "{name}");

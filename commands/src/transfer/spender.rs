@@ -81,7 +81,7 @@ impl Transfers {
             let signed = match found {
                 FoundTransaction::Raw(raw) => family.check_signed(sender, unsigned, raw),
                 FoundTransaction::Signature(signature) => {
-                    family.assemble(sender, unsigned, &[*signature])
+                    family.assemble_published(sender, unsigned, &[*signature])
                 }
             };
             Some((*attempt, signed.ok()?))

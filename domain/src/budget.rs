@@ -108,6 +108,13 @@ impl FeeBudget {
         self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: true });
     }
 
+    /// Counts a reopened transfer already, as its next attempt will.
+    pub(crate) fn count_reopened(&mut self, id: TransferId) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
+            planned.is_reopened = false;
+        }
+    }
+
     /// Checks the first new attempt of a reopened transfer as if it were a new internal transfer.
     ///
     /// Otherwise a compromised server could report many cheap transfers as confirmed and then as

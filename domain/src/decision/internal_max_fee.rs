@@ -50,11 +50,13 @@ impl MaxFeeHeadroom {
         state.decide_transfer(id, transfer::Command::RaiseMaxFee(smallest))?;
         let is_rotation =
             request.internal.as_ref().is_some_and(|internal| internal.rotation.is_some());
-        let limits = if is_rotation {
+        let mut limits = if is_rotation {
             InternalTransferLimits::for_wallet(state, intent.wallet, now)?
         } else {
             InternalTransferLimits::from_gas_station(state, intent.wallet, now)?
         };
+        // Otherwise a reverted transfer could get a max fee for which the budget allows no attempt.
+        limits.budget.count_reopened(id);
         if limits.account != intent.fee_account {
             return ErrorCode::InternalTransfer
                 .refuse(reasons::internal_transfer_wrong_fee_account(limits.account));

@@ -1,5 +1,5 @@
 //! Tests how automatic internal transfers follow rising fees: repeated gas top-ups, and increases of
-//! their max fees. Every attempt here has a fee of 500.
+//! their max fees. Every first attempt here has a fee of 500.
 
 use crate::{
     commands::*,
@@ -13,7 +13,7 @@ use crate::{
     tokens,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, ErrorCode, ProposalId, TransferId, needs_cancellation,
+    Amount, Command, DepositId, ErrorCode, ProposalId, Spends, TransferId, needs_cancellation,
     transfer::InternalRequested,
 };
 use uuid::Uuid;
@@ -112,6 +112,22 @@ fn a_max_fee_rises_as_far_as_the_policy_the_budget_and_the_amount_allow() {
     ledger.refused(raise(transfer(2), 601), ErrorCode::MaxFee);
     set_limits(&mut ledger, 20_000, 50_000);
     raise_to_limit(&mut ledger, transfer(1), 15_000);
+}
+
+#[test]
+fn a_reverted_sweep_can_still_be_bumped_after_the_largest_raise() {
+    let mut ledger = ledger_with_gas_station();
+    set_limits(&mut ledger, 2_000, 2_000);
+    native_deposit(&mut ledger, 2, 30_000);
+    let id = transfer(1);
+    complete_transfer(&mut ledger, 1, requested(id, ETH, 30_000, 600));
+    ledger.run(Command::RevertTransfer { transfer: id });
+    raise_to_limit(&mut ledger, id, 1_500);
+    let mut attempt = ledger.state.transfers[&id].attempts().unwrap().current.clone();
+    (attempt.attempt, attempt.fee) = (2, Amount::new(1_500));
+    let spends = Spends::AccountNonce(0);
+    ledger.run(Command::AuthorizeAttempt { transfer: id, attempt, spends });
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
 #[test]

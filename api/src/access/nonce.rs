@@ -2,7 +2,8 @@
 //!
 //! The server remembers [`Nonces`] only in memory. Its [`ReplayCutoff`] therefore rejects signatures
 //! created before it started, which another server, or this one before its restart, may already have
-//! accepted. Both still hold if the wall clock steps.
+//! accepted. Both still hold if the wall clock steps, but the cutoff is too early for as long as a
+//! clock that was behind at the start stays behind.
 
 use std::{
     collections::BTreeSet,

@@ -899,7 +899,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
         tron::tests::until(&withdrawal.wallet_context(), &withdrawal.intent, hours(count))
     };
     for is_signed in [false, true] {
-        let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+        let mut withdrawal = ApprovedWithdrawal::on(Network::TRON_NILE);
         let first = pay(&withdrawal, 1);
         withdrawal.verify_attempt(first).unwrap();
         assert_eq!(withdrawal.context().next_at(), Ok(Some(hours(1).plus_seconds(600))));
@@ -915,7 +915,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
         assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
     }
     // A transaction may be valid for at most 24 hours.
-    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON_NILE);
     let day = pay(&withdrawal, 24);
     let longer = pay(&withdrawal, 25);
     withdrawal.verify_attempt(day).unwrap();
@@ -927,14 +927,14 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
 #[test]
 fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
     let later = NOW.plus_seconds(7_200);
-    for network in [Network::SOLANA, Network::TRON] {
+    for network in [Network::SOLANA, Network::TRON_NILE] {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        if network == Network::TRON {
+        if network == Network::TRON_NILE {
             withdrawal.intent.asset =
                 withdrawal.admit("usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
         }
         let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-        let second = if network == Network::TRON {
+        let second = if network == Network::TRON_NILE {
             tron::tests::until(&withdrawal.wallet_context(), &withdrawal.intent, later)
         } else {
             // Change the recent block hash.

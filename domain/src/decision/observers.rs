@@ -13,8 +13,8 @@ use super::{
     subsidy::has_cancellations,
 };
 use crate::{
-    Asset, DepositId, Digest, ErrorCode, Network, Refusal, State, Stream, Timestamp, TokenId,
-    UserId, WalletId, approval_message,
+    Asset, DepositId, Digest, ErrorCode, FundsModel, Network, Refusal, State, Stream, Timestamp,
+    TokenId, UserId, WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
     governance::Role,
@@ -208,7 +208,15 @@ pub(super) fn required(state: &State, fact: AttestedFact) -> Option<u8> {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             for_transfer(&payment.attempts.request)
         }
-        AttestedFact::Unpaid { .. } => for_transfer(&unpaid_attempts(state, fact)?.request),
+        AttestedFact::Unpaid { .. } => {
+            let request = &unpaid_attempts(state, fact)?.request;
+            // Tron's attempts don't conflict. On its word alone, the server could conceal a payment
+            // and have it signed again after every expiry.
+            let network = request.intent.network();
+            let can_pay_twice =
+                network.funds() == FundsModel::AccountWithExpiry && network.may_have_real_funds();
+            Some(for_transfer(request)?.max(can_pay_twice.into()))
+        }
         AttestedFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
             let highest = reserve.assets.iter().filter_map(|held| for_wallet(wallet, held.asset));

@@ -241,7 +241,7 @@ fn expire_attempts(n: u8) -> Command {
 /// Returns a ledger with a withdrawal that a quorum canceled on Tron, which has no cancellation
 /// transaction, so the withdrawal ended only when its attempts expired.
 pub(crate) fn attempts_expired() -> TestLedger {
-    let mut ledger = TestLedger::on(Network::TRON);
+    let mut ledger = TestLedger::on(Network::TRON_NILE);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.refused(expire_attempts(1), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
@@ -263,7 +263,7 @@ fn an_uncancelable_withdrawal_ends_when_its_transactions_expire() {
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
     // An unsigned withdrawal needs no quorum to end this way.
-    let mut ledger = TestLedger::on(Network::TRON);
+    let mut ledger = TestLedger::on(Network::TRON_NILE);
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(expire_attempts(1)).unwrap();
     // Transactions on Ethereum never expire.
@@ -276,9 +276,11 @@ fn an_uncancelable_withdrawal_ends_when_its_transactions_expire() {
 /// transactions expire within minutes, it could then use a daily limit five times in an hour.
 #[test]
 fn a_withdrawal_that_has_expired_still_counts_toward_limits() {
-    let mut ledger = TestLedger::on(Network::TRON);
-    let max =
-        VelocityLimit::Amount { asset: Network::TRON.native_asset(), units: Amount::new(50_000) };
+    let mut ledger = TestLedger::on(Network::TRON_NILE);
+    let max = VelocityLimit::Amount {
+        asset: Network::TRON_NILE.native_asset(),
+        units: Amount::new(50_000),
+    };
     let a_day = RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     enact(&mut ledger, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
@@ -297,7 +299,7 @@ fn a_withdrawal_that_has_expired_still_counts_toward_limits() {
 /// of a withdrawal that is still valid.
 #[test]
 fn a_foreign_transaction_cannot_end_a_withdrawal_on_tron() {
-    let mut ledger = TestLedger::on(Network::TRON);
+    let mut ledger = TestLedger::on(Network::TRON_NILE);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     let others = propose(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
     ledger.refused(others, ErrorCode::TransferState);
@@ -611,7 +613,7 @@ fn an_invented_reorg_allows_no_attempt_that_was_forbidden_before() {
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     let mut canceling = ledger.clone();
     propose_and_approve(&mut canceling, 1, cancel_on_chain(1));
-    let mut tron = TestLedger::on(Network::TRON);
+    let mut tron = TestLedger::on(Network::TRON_NILE);
     pay_and_broadcast(&mut tron, 1, ETH_WALLET);
     for mut barred in [canceling, tron] {
         for _ in 0..2 {

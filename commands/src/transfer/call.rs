@@ -130,7 +130,7 @@ impl Transfers {
         Ok(None)
     }
 
-    pub(super) async fn is_in_block(&self, attempts: &Attempts) -> Result<bool, StepError> {
+    async fn is_in_block(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let node = self.node(attempts.request.intent.network)?;
         for attempt in attempts.complete.values() {
             if let TransactionStatus::InBlock(_) =

@@ -4,11 +4,10 @@
 //! Subsidies come from a limited daily budget, so the server grants them sparingly: in nonce order,
 //! at no more than medium priority, and only if the result can confirm.
 
-use super::{SHORT_WAIT, Transfers};
+use super::Transfers;
 use crate::{
     CommandError,
     lookup::active_wallet,
-    reasons,
     worker::{Next, StepError},
 };
 use std::collections::BTreeMap;
@@ -98,13 +97,6 @@ impl Replacement<'_> {
         is_limited && (must_cancel || escalates || self.is_underpriced(&attempts.current.unsigned))
     }
 
-    /// Returns the closest underpriced transfer with an earlier nonce.
-    fn underpriced_predecessor(&self, state: &State) -> Option<Attempts> {
-        let (nonce, queue) = nonce_queue(state, self.attempts)?;
-        let mut earlier = queue.range(..nonce).map(|(_, earlier)| *earlier);
-        earlier.rfind(|earlier| self.is_underpriced(&earlier.current.unsigned)).cloned()
-    }
-
     /// Returns the total subsidy with which the attempt pays the market fee, or why the gas station
     /// can't provide it.
     fn required_subsidy(&self, state: &State, now: Timestamp) -> Result<Amount, Refusal> {
@@ -189,12 +181,12 @@ impl Transfers {
         }
         // Otherwise later nonces could use up the budget, and still wait for an earlier one. An
         // approved cancellation doesn't wait, because its payment could confirm in the meantime.
-        let earlier = self.bus.read(|state| replacement.underpriced_predecessor(state));
-        if let Some(earlier) = earlier.filter(|_| !attempts.is_cancellation_approved())
-            && !self.is_in_block(&earlier).await?
+        let is_underpriced =
+            |earlier: &Attempts| replacement.is_underpriced(&earlier.current.unsigned);
+        if !attempts.is_cancellation_approved()
+            && let Some(wait) = self.wait_behind(attempts, is_underpriced)
         {
-            let reason = reasons::awaiting_earlier_nonce(earlier.request.intent.transfer);
-            return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
+            return Ok(Some(wait));
         }
         let now = self.bus.now();
         let refusal = match self.bus.read(|state| replacement.required_subsidy(state, now)) {

@@ -35,10 +35,28 @@ impl MinedTransfers {
 impl Transfers {
     /// Returns the wait for the first transfer with an earlier nonce that no block has yet.
     pub(super) fn wait_in_queue(&self, attempts: &Attempts) -> Option<Next> {
+        self.wait_behind(attempts, |_| true)
+    }
+
+    /// Like [`Self::wait_in_queue`], but waits only for a transfer that `is_obstacle`.
+    pub(super) fn wait_behind(
+        &self,
+        attempts: &Attempts,
+        is_obstacle: impl Fn(&Attempts) -> bool,
+    ) -> Option<Next> {
         let head = self.bus.read(|state| {
             let (nonce, queue) = nonce_queue(state, attempts)?;
-            let earlier = queue.range(..nonce).map(|(_, earlier)| earlier.request.intent.transfer);
-            earlier.rev().take_while(|id| !self.mined.contains(*id)).last()
+            let mut head = None;
+            for (_, &earlier) in queue.range(..nonce).rev() {
+                let id = earlier.request.intent.transfer;
+                if self.mined.contains(id) {
+                    break;
+                }
+                if is_obstacle(earlier) {
+                    head = Some(id);
+                }
+            }
+            head
         })?;
         Some(Next::Wait(self.wait(SHORT_WAIT, reasons::awaiting_earlier_nonce(head))))
     }

@@ -4,24 +4,14 @@
 //! a sender who spends a whole balance has only the attempt's reserve for the L1 data fee, so a rise
 //! in that fee appears as insufficient funds.
 
-use super::{SHORT_WAIT, Transfers, fees::nonce_queue};
+use super::{SHORT_WAIT, Transfers};
 use crate::{
     reasons,
     worker::{Next, StepError},
 };
 use strongroom_chains::{TransferContext, planner};
-use strongroom_domain::{State, TransferId, transfer::Attempts};
+use strongroom_domain::{TransferId, transfer::Attempts};
 use strongroom_rpc::{BroadcastRejection, RejectionReason};
-
-/// Returns whether the node will accept the same transaction once those ahead of it have moved on.
-fn is_queued(state: &State, attempts: &Attempts, reason: RejectionReason) -> bool {
-    nonce_queue(state, attempts).is_some_and(|(nonce, queue)| {
-        // Starknet has one error for a used nonce and for one that is too high.
-        let may_be_early = queue.range(..nonce).next().is_some();
-        reason == RejectionReason::Conflicting
-            || (reason == RejectionReason::Superseded && may_be_early)
-    })
-}
 
 impl Transfers {
     /// Waits for the transaction's turn, or replaces it with one that reserves more. Returns `None`
@@ -32,7 +22,15 @@ impl Transfers {
         attempts: &Attempts,
         rejection: &BroadcastRejection,
     ) -> Result<Option<Next>, StepError> {
-        if self.bus.read(|state| is_queued(state, attempts, rejection.reason)) {
+        // Starknet has one error for a used nonce and for one that is too high.
+        if matches!(rejection.reason, RejectionReason::Conflicting | RejectionReason::Superseded)
+            && let Some(wait) = self.wait_in_queue(attempts)
+        {
+            return Ok(Some(wait));
+        }
+        if rejection.reason == RejectionReason::Conflicting
+            && attempts.request.intent.network().funds().has_nonces()
+        {
             let reason = reasons::awaiting_node_acceptance().with_diagnostic(&rejection.message);
             return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
         }

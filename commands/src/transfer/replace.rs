@@ -26,7 +26,7 @@ use strongroom_domain::{
     needs_cancellation,
     transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
 };
-use strongroom_rpc::{PendingReason, RejectionReason, TransactionStatus};
+use strongroom_rpc::{PendingReason, TransactionStatus};
 
 /// Returns whether the current attempt must be replaced by a cancellation.
 pub(super) fn must_be_canceled(state: &State, transfer: &Transfer) -> bool {
@@ -57,18 +57,7 @@ impl Transfers {
         let returns = attempts.returns.filter(|returns| *returns == ReturnPurpose::Cancellation);
         match on_chain {
             OnChain::Rejected(rejection) => {
-                if let Some(next) = self.escalate_rejected(attempts, returns, &rejection).await? {
-                    return Ok(next);
-                }
-                let repeated = watching.rejected_again(attempts, &rejection);
-                let is_too_old = matches!(
-                    rejection.reason,
-                    RejectionReason::FeeTooLow | RejectionReason::Expired
-                );
-                if is_too_old && repeated.is_none() {
-                    return self.replace_expired(id, attempts, returns).await;
-                }
-                self.rejected(id, attempts, &repeated.unwrap_or(rejection)).await
+                Box::pin(self.handle_rejection(attempts, returns, &rejection, watching)).await
             }
             OnChain::InMempool { tip } => {
                 if let Some(next) = self.continue_without_child(id, attempts, watching).await? {

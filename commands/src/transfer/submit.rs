@@ -56,21 +56,34 @@ impl Transfers {
         if let Some(next) = self.cpfp_after_rejection(id, attempts, &rejection, watching).await? {
             return Ok(next);
         }
-        if let Some(next) = self.escalate_rejected(attempts, attempts.returns, &rejection).await? {
+        Box::pin(self.handle_rejection(attempts, attempts.returns, &rejection, watching)).await
+    }
+
+    /// Follows a rejected attempt with one of the kind `returns` if that can help, and otherwise
+    /// waits.
+    pub(super) async fn handle_rejection(
+        &self,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+        rejection: &BroadcastRejection,
+        watching: &mut Watching,
+    ) -> Result<Next, StepError> {
+        if let Some(next) = self.escalate_rejected(attempts, returns, rejection).await? {
             return Ok(next);
         }
-        let repeated = watching.rejected_again(attempts, &rejection);
+        let id = attempts.request.intent.transfer;
+        let repeated = watching.rejected_again(attempts, rejection);
         match rejection.reason {
             // It was planned with fees or an expiry that are now stale.
             RejectionReason::FeeTooLow | RejectionReason::Expired => match repeated {
                 Some(rejection) => self.rejected(id, attempts, &rejection).await,
-                None => self.replace_expired(id, attempts, attempts.returns).await,
+                None => self.replace_expired(id, attempts, returns).await,
             },
             RejectionReason::Conflicting
             | RejectionReason::Superseded
             | RejectionReason::InsufficientFunds
             | RejectionReason::Undeliverable
-            | RejectionReason::Invalid => self.rejected(id, attempts, &rejection).await,
+            | RejectionReason::Invalid => self.rejected(id, attempts, rejection).await,
         }
     }
 

@@ -19,21 +19,9 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     }
     let message = message.to_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    // Providers and reth reuse the codes of rejections for their own limits.
-    if mentions(&[
-        "rate limit",
-        "request limit",
-        "too many requests",
-        "timeout",
-        "timed out",
-        "try again",
-        "temporar",
-        "unavailable",
-        "internal error",
-    ]) {
-        return None;
-    }
-    if mentions(&["already known", "already imported", "alreadyknown", "known transaction"]) {
+    if mentions(&["already known", "already imported", "alreadyknown", "known transaction"])
+        && !message.contains("unknown transaction")
+    {
         return Some(Verdict::Known);
     }
     if mentions(&["nonce too low", "oldnonce", "nonce is too low"]) {
@@ -59,6 +47,21 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     // one sender has 16 transactions in it.
     if mentions(&["nonce too high", "noncegap", "nonce is too distant", "txpool is full"]) {
         return Some(Verdict::Rejected(RejectionReason::Conflicting));
+    }
+    // Providers and reth reuse the codes of rejections for their own limits. The transport matches
+    // only how a message begins, because that of another method can quote a contract.
+    if mentions(&[
+        "rate limit",
+        "request limit",
+        "too many requests",
+        "timeout",
+        "timed out",
+        "try again",
+        "temporar",
+        "unavailable",
+        "internal error",
+    ]) {
+        return None;
     }
     // geth also uses -32000 for internal errors, so match only messages about the transaction.
     let is_invalid_transaction = mentions(&[
@@ -136,6 +139,8 @@ mod tests {
             ),
             (-32003, "whatever else", Some(Verdict::Rejected(Invalid))),
             (-32602, "Failed to decode transaction", Some(Verdict::Rejected(Invalid))),
+            (-32000, "transaction underpriced, try again", Some(Verdict::Rejected(FeeTooLow))),
+            (-32000, "unknown transaction type", None),
             (-32000, "header not found", None),
             (-32603, "internal error", None),
             (-32003, "daily request limit reached", None),

@@ -4,7 +4,7 @@ use super::Transfers;
 use crate::{lookup::active_wallet, reasons, worker::Next};
 use strongroom_domain::{
     State,
-    transfer::Attempts,
+    transfer::{Attempts, ReturnPurpose, SignedAttempt},
     wallet::{OutPoint, UtxoSet},
 };
 
@@ -13,13 +13,36 @@ fn utxo_sets(state: &State) -> impl Iterator<Item = &UtxoSet> {
 }
 
 /// Returns an output of a reverted transfer that another of our transfers spends.
-fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<&'a OutPoint> {
+pub(super) fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<&'a OutPoint> {
+    attempts.undone.as_ref()?;
     utxo_sets(state).flat_map(|utxos| &utxos.gone).find(|outpoint| {
         attempts.complete.values().any(|attempt| attempt.signed.transaction == outpoint.txid)
     })
 }
 
+/// Returns whether attempt `number` of the kind `returns` is a fee bump that conflicts with another
+/// attempt of the kind `kept`.
+fn displaces(number: u32, returns: Option<ReturnPurpose>, kept: Option<ReturnPurpose>) -> bool {
+    match returns {
+        None => kept != Some(ReturnPurpose::Cpfp { parent: number }),
+        Some(ReturnPurpose::Cpfp { .. }) => returns == kept,
+        Some(ReturnPurpose::Cancellation) => false,
+    }
+}
+
 impl Transfers {
+    /// Returns whether rebroadcasting `attempt` could invalidate another transfer, which spends an
+    /// output of the attempt that a reorg has reverted.
+    pub(super) fn endangers_spender(&self, attempts: &Attempts, attempt: &SignedAttempt) -> bool {
+        let spent = self.bus.read(|state| spent_output(state, attempts).cloned());
+        let Some(OutPoint { txid, .. }) = spent else { return false };
+        attempt.signed.transaction != txid
+            && attempts.complete.values().any(|kept| {
+                kept.signed.transaction == txid
+                    && displaces(attempt.authorized.attempt, attempt.returns, kept.returns)
+            })
+    }
+
     /// Returns the wait for a reverted transfer that must not be replaced. `cancels` is whether the
     /// replacement would be a cancellation.
     pub(super) fn wait_after_reorg(&self, attempts: &Attempts, cancels: bool) -> Option<Next> {
@@ -47,5 +70,20 @@ impl Transfers {
             inputs.find(|input| utxos.gone.contains(*input)).map(reasons::awaiting_reverted_input)
         })?;
         Some(Next::Wait(self.wait(self.settings.look_every, reason)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spent_output_rules_out_other_fee_bumps_but_not_its_parent_or_a_cancellation() {
+        let child = Some(ReturnPurpose::Cpfp { parent: 1 });
+        assert!(displaces(2, None, None));
+        assert!(displaces(2, None, child));
+        assert!(displaces(4, child, child));
+        assert!(!displaces(1, None, child));
+        assert!(!displaces(2, Some(ReturnPurpose::Cancellation), None));
     }
 }

@@ -408,6 +408,9 @@ impl ChainLook<'_> {
     ) -> Result<Option<BroadcastRejection>, StepError> {
         let mut newest_rejection = None;
         for child in children.iter().rev() {
+            if self.is_withheld(child) {
+                continue;
+            }
             let Some(rejection) = submit(self.node, &self.transaction(child, watching)).await?
             else {
                 return Ok(None);

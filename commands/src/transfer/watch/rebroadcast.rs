@@ -142,8 +142,11 @@ impl ChainLook<'_> {
         watching.tracking.broadcast_at.is_some_and(|time| time.elapsed() < poll)
     }
 
-    /// Returns whether an attempt is a payment that would race its own cancellation.
-    fn is_withheld(&self, attempt: &SignedAttempt) -> bool {
+    /// Returns whether an attempt would race its own cancellation, or invalidate another transfer.
+    pub(super) fn is_withheld(&self, attempt: &SignedAttempt) -> bool {
+        if self.transfers.endangers_spender(self.attempts, attempt) {
+            return true;
+        }
         if attempt.returns.is_some() || !self.attempts.is_cancellation_decided() {
             return false;
         }

@@ -86,6 +86,12 @@ pub trait Planner: ChainFamily {
         false
     }
 
+    /// Returns whether only a CPFP child can speed up a transaction, because nodes relay no
+    /// replacements by default.
+    fn needs_cpfp(&self, _network: Network) -> bool {
+        false
+    }
+
     /// Returns the current costs that no transaction field caps, such as a rollup's L1 data fee.
     /// `None` if they are unknown, or the family has none.
     fn uncapped_costs(&self, _tx_params: &TxParams) -> Option<Amount> {

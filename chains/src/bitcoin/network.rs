@@ -14,6 +14,8 @@ pub struct Chain {
     pub network: Network,
     /// Whether the network follows Bitcoin Cash rules (see `cash.rs`).
     pub cash: bool,
+    /// Whether nodes relay replacements (BIP 125) by default.
+    pub rbf: bool,
     /// The address prefix: the BIP 173 human-readable part, or the cashaddr prefix.
     pub hrp: &'static str,
     /// Version byte of P2PKH addresses (base58check).
@@ -49,6 +51,7 @@ pub struct SatPerKvb(pub u64);
 const BITCOIN: Chain = Chain {
     network: Network::BITCOIN,
     cash: false,
+    rbf: true,
     hrp: "bc",
     p2pkh: 0x00,
     p2sh: 0x05,
@@ -95,6 +98,7 @@ const BITCOIN_TESTNET4: Chain = Chain {
 const LITECOIN: Chain = Chain {
     network: Network::LITECOIN,
     cash: false,
+    rbf: false,
     hrp: "ltc",
     p2pkh: 0x30,
     p2sh: 0x32,
@@ -132,14 +136,20 @@ const LITECOIN_TESTNET: Chain = Chain {
 const BITCOIN_CASH: Chain = Chain {
     network: Network::BITCOIN_CASH,
     cash: true,
+    rbf: false,
     hrp: "bitcoincash",
     coin_type: 145,
     split: Some((661_648, "0000000000000000029e471c41818d24b8b74c911071c4ef0b4a0509f9b5a8ce")),
     ..BITCOIN
 };
 
-const BITCOIN_CASH_REGTEST: Chain =
-    Chain { network: Network::BITCOIN_CASH_REGTEST, cash: true, hrp: "bchreg", ..BITCOIN_REGTEST };
+const BITCOIN_CASH_REGTEST: Chain = Chain {
+    network: Network::BITCOIN_CASH_REGTEST,
+    cash: true,
+    rbf: false,
+    hrp: "bchreg",
+    ..BITCOIN_REGTEST
+};
 
 impl Chain {
     /// Every supported network in the Bitcoin family.

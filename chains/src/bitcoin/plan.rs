@@ -146,6 +146,10 @@ impl Planner for Bitcoin {
         Chain::for_network(network).is_ok_and(|chain| !chain.cash)
     }
 
+    fn needs_cpfp(&self, network: Network) -> bool {
+        Chain::for_network(network).is_ok_and(|chain| !chain.rbf)
+    }
+
     fn is_underpriced(
         &self,
         network: Network,

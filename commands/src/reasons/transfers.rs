@@ -148,6 +148,10 @@ strongroom_domain::define_reasons! {
     speed_up_unsupported(network: Network) =
         "a pending transaction on {network} can't be sped up",
         next "Wait. The server makes another attempt if this one can't confirm";
+    speed_up_needs_cpfp(network: Network) =
+        "{network} nodes don't relay replacements, and a multisig transaction, a cancellation or \
+         one that subtracts its fee can't have a CPFP child",
+        next "Wait. If the node evicts the transaction, the server offers a higher fee";
     speed_up_pending() =
         "the fee bump of the last speed-up is still pending",
         next "Wait for that attempt, and then speed it up again if necessary";

@@ -34,7 +34,7 @@ use strongroom_domain::{
 /// How long a withdrawal lets a fan-out go first.
 const MAX_YIELD: Duration = Duration::from_secs(30);
 
-const fn is_multisig(key: &ActiveKey) -> bool {
+pub(super) const fn is_multisig(key: &ActiveKey) -> bool {
     matches!(key.plan.protocol.scheme(), KeyScheme::Multisig)
 }
 

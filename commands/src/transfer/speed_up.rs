@@ -1,9 +1,11 @@
 //! Refuses a speed-up that wouldn't make the transaction pay more. The domain can't tell, because
 //! it knows neither fees nor transactions.
 
-use super::{Transfers, fees::Replacement, max_fee::suggest_raise};
+use super::{
+    Transfers, fees::Replacement, max_fee::suggest_raise, plan::is_multisig, reorg::spent_output,
+};
 use crate::{
-    Bus, ChainNodes, CommandError, reasons,
+    Bus, ChainNodes, CommandError, lookup, reasons,
     worker::{Job as _, Waiting, WorkerHandle},
 };
 use strongroom_chains::{PlanError, TxParams, planner};
@@ -11,6 +13,10 @@ use strongroom_domain::{
     ErrorCode, Priority, Refusal, State, TransferId,
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
+
+/// The state reasons of a transaction that is in a block, but waits for no particular height.
+const IN_BLOCK: [&str; 3] =
+    ["failed_in_block", "internal_transfer_failed_in_block", "awaiting_observers"];
 
 /// Checks that speeding up a transfer would bump its fee. One without attempts passes, because the
 /// command refuses it.
@@ -30,7 +36,7 @@ pub async fn check_speed_up(
     if let Some(waiting) = worker.waiting(Transfers::NAME, id) {
         check_wait(waiting, matches!(transfer, Some(Transfer::Signed(_))))?;
     }
-    check_attempts(attempts)?;
+    bus.read(|state| check_attempts(state, attempts))?;
     let tx_params = nodes.tx_params_for(attempts.request.intent.network(), Priority::High).await;
     let tx_params =
         tx_params.map_err(|error| CommandError::Unavailable { reason: error.to_string() })?;
@@ -48,7 +54,7 @@ fn check_wait(waiting: Waiting, awaits_broadcast: bool) -> Result<(), Refusal> {
     if waiting.reason.param("sufficient_max_fee").is_some() {
         return Err(Refusal::new(ErrorCode::MaxFee, waiting.reason));
     }
-    let is_in_block = waiting.height.is_some();
+    let is_in_block = waiting.height.is_some() || IN_BLOCK.contains(&waiting.reason.code());
     if is_in_block || (awaits_broadcast && waiting.alert.is_some()) {
         let reason = reasons::speed_up_impossible(waiting.reason);
         return Err(Refusal::new(ErrorCode::TransferState, reason));
@@ -56,12 +62,20 @@ fn check_wait(waiting: Waiting, awaits_broadcast: bool) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_attempts(attempts: &Attempts) -> Result<(), Refusal> {
+fn check_attempts(state: &State, attempts: &Attempts) -> Result<(), Refusal> {
+    let key = lookup::key(state, attempts.current.key)?.existing()?;
+    let lacks_cpfp =
+        is_multisig(key) || attempts.request.intent.subtract_fee || attempts.returns.is_some();
     let network = attempts.request.intent.network();
     let reason = if !planner(network).is_ok_and(|planner| planner.can_speed_up(network)) {
         reasons::speed_up_unsupported(network)
     } else if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
         reasons::speed_up_after_cpfp()
+    } else if lacks_cpfp && planner(network).is_ok_and(|planner| planner.needs_cpfp(network)) {
+        reasons::speed_up_needs_cpfp(network)
+    } else if let Some(utxo) = spent_output(state, attempts).filter(|_| attempts.returns.is_none())
+    {
+        reasons::speed_up_impossible(reasons::stuck_output_spent(utxo))
     } else {
         return Ok(());
     };

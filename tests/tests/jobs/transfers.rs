@@ -21,10 +21,10 @@ use strongroom_commands::deposits::Blocks;
 use strongroom_commands::internal_transfers::InternalTransfers;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::transfer::{
-    FeeEstimate, TransferSettings, Transfers, check_payment, default_max_fee,
+    FeeEstimate, TransferSettings, Transfers, check_payment, check_speed_up, default_max_fee,
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
-use strongroom_commands::{Bus, ChainNodes, reasons};
+use strongroom_commands::{Bus, ChainNodes, CommandError, reasons};
 use strongroom_commands_testkit::{BusExt as _, participants, payee, unreachable_signers};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::Role;
@@ -440,6 +440,8 @@ fn a_revert_is_reported_at_once_and_recorded_even_without_its_cause() {
         };
         until(&"the alert", &handle, is_reported).await;
         assert_eq!(bus.state_of(transfer), "broadcast");
+        let speed_up = check_speed_up(&bus, &ChainNodes::new(), &handle, transfer).await;
+        assert!(matches!(speed_up, Err(CommandError::Refused(_))), "{speed_up:?}");
         tip.store(101, Ordering::Relaxed);
         until(&"the outcome", &handle, || bus.state_of(transfer) == "failed").await;
     });

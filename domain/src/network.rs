@@ -170,6 +170,16 @@ impl FundsModel {
         matches!(self, Self::AccountWithExpiry)
     }
 
+    /// Whether a transaction counts as pending until its block is finalized.
+    pub const fn hides_recent_blocks(self) -> bool {
+        matches!(self, Self::AccountWithMarker | Self::AccountWithExpiry)
+    }
+
+    /// Whether a transfer gets another attempt after one has failed in its block.
+    pub const fn retries_after_failure(self) -> bool {
+        matches!(self, Self::AccountWithMarker)
+    }
+
     /// Whether every attempt of a transfer can incur its own fee, because a failed attempt consumes
     /// nothing that later ones need.
     pub const fn charges_each_attempt(self) -> bool {

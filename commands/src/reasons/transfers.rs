@@ -191,6 +191,9 @@ strongroom_domain::define_reasons! {
          is finalized",
         next "Wait until its state is `failed`, and then request it again. The new request gets a \
          new fee estimate, or is refused with the cause if that persists";
+    failed_in_finalized_block(cause: Reason, fee: AssetAmount) =
+        "{cause}. It paid nothing, and cost a fee of {fee}. The funds have been released",
+        next "Request it again, unless that has already been done. This alert closes by itself";
     internal_transfer_failed_in_block(cause: Reason, fee: AssetAmount) =
         "{cause}. It moved nothing, and cost a fee of {fee}. The funds are released once its block \
          is finalized";

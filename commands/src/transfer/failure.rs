@@ -7,7 +7,7 @@ use super::{SHORT_WAIT, Transfers};
 use crate::{reasons, worker::Next};
 use std::time::Duration;
 use strongroom_domain::{
-    Amount, FundsModel, Reason, Txid,
+    Amount, Reason, Txid,
     governance::Role,
     transfer::{Attempts, SignedAttempt},
 };
@@ -16,6 +16,9 @@ use tokio::time::{Instant, timeout};
 
 /// How long a step waits for the node to explain a failure.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the alert stays open if the transfer has ended before it could be raised.
+const LATE_ALERT_DURATION: Duration = Duration::from_hours(1);
 
 /// A transfer's in-memory state about its failed payment, if it has one.
 #[derive(Default)]
@@ -26,6 +29,10 @@ pub(super) struct FailureCache {
     explained: Option<(Txid, ExecutionFailure)>,
     /// When the last lookup ended.
     looked_up_at: Option<Instant>,
+    /// Whether a step has reported the failure before it was finalized.
+    is_reported: bool,
+    /// Otherwise, the alert that outlasts the transfer, and when it ended.
+    late_alert: Option<(Reason, Instant)>,
 }
 
 impl FailureCache {
@@ -42,8 +49,25 @@ impl FailureCache {
         }
     }
 
+    /// Returns the cause of a failure that is about to end its transfer.
+    pub(super) async fn finalize(
+        &mut self,
+        node: &dyn ChainNode,
+        attempts: &Attempts,
+        id: &Txid,
+        fee: Amount,
+    ) -> Reason {
+        let cause = self.cause(node, id).await;
+        if !self.is_reported && !attempts.request.is_automatic() {
+            let fee = attempts.request.intent.network().native_asset().amount(fee);
+            self.late_alert =
+                Some((reasons::failed_in_finalized_block(cause.clone(), fee), Instant::now()));
+        }
+        cause
+    }
+
     /// Returns why a transaction that is known to have failed did so.
-    pub(super) async fn cause(&mut self, node: &dyn ChainNode, id: &Txid) -> Reason {
+    async fn cause(&mut self, node: &dyn ChainNode, id: &Txid) -> Reason {
         let failure = self.look_up(node, id).await;
         failure.map_or_else(reasons::execution_reverted, |failure| failure.cause)
     }
@@ -74,6 +98,7 @@ impl Transfers {
     ) -> Option<Next> {
         let (id, fee) = cache.in_block.clone()?;
         let cause = cache.cause(node, &id).await;
+        cache.is_reported = true;
         Some(self.report_failure(attempts, ExecutionFailure { cause, fee }))
     }
 
@@ -85,14 +110,19 @@ impl Transfers {
         cache: &mut FailureCache,
     ) -> Option<Next> {
         let network = attempts.request.intent.network();
-        let hides_recent_blocks = matches!(
-            network.funds(),
-            FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry
-        );
-        let signed = attempts.signed.as_ref().filter(|_| hides_recent_blocks)?;
+        let signed = attempts.signed.as_ref().filter(|_| network.funds().hides_recent_blocks())?;
         let node = self.node(network).ok()?;
         let failure = cache.look_up(node, &signed.transaction).await?;
+        cache.is_reported = true;
         Some(self.report_failure(attempts, failure))
+    }
+
+    /// Returns what is left to do for a closed transfer: an alert, if its failure was already
+    /// finalized when the server first saw it, as after an outage.
+    pub(super) fn report_late_failure(&self, cache: &FailureCache) -> Next {
+        let alert =
+            cache.late_alert.clone().filter(|(_, time)| time.elapsed() < LATE_ALERT_DURATION);
+        alert.map_or(Next::Done, |(reason, _)| self.alert(reason, Role::Initiator))
     }
 
     /// Alerts only if the server won't retry by itself. The wait names no block height, which
@@ -101,7 +131,7 @@ impl Transfers {
         let ExecutionFailure { cause, fee } = failure;
         let network = attempts.request.intent.network();
         let fee = network.native_asset().amount(fee);
-        let reason = if network.funds() == FundsModel::AccountWithMarker {
+        let reason = if network.funds().retries_after_failure() {
             reasons::awaiting_retry_after_failure(cause, fee)
         } else if attempts.request.is_automatic() {
             reasons::internal_transfer_failed_in_block(cause, fee)

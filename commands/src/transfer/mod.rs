@@ -331,8 +331,8 @@ impl Transfers {
             Transfer::Unknown
             | Transfer::PendingScreening(_)
             | Transfer::AwaitingApproval(_)
-            | Transfer::Confirmed(_)
-            | Transfer::Closed(_) => Ok(Next::Done),
+            | Transfer::Confirmed(_) => Ok(Next::Done),
+            Transfer::Closed(_) => Ok(self.report_late_failure(&scratch.watching.failure)),
         }
     }
 

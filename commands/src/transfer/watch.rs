@@ -481,12 +481,16 @@ impl ChainLook<'_> {
             };
             command
         } else {
+            let cost = outcome.cost();
             Command::FailTransferOnChain {
                 transfer: id,
                 attempt: outcome.number(),
                 block: outcome.block.at.clone(),
-                fee: self.bookable(outcome.cost()),
-                reason: watching.failure.cause(self.node, transaction).await,
+                fee: self.bookable(cost),
+                reason: watching
+                    .failure
+                    .finalize(self.node, self.attempts, transaction, cost)
+                    .await,
             }
         };
         tracing::info!(transfer = %id, transaction = transaction.as_str(), "recording the outcome");

@@ -404,6 +404,23 @@ impl Scenario for UndonePayment {
 }
 
 /// The node omits the transaction's gas limit, so every lookup of the cause fails.
+fn node_with_revert(request: &Value, tip: usize) -> Value {
+    let mut request = request.clone();
+    if request["method"] == "eth_getTransactionByHash" {
+        let block = format!("0x{:064x}", 3);
+        let sent = json!({ "blockHash": block, "from": payee(ETHEREUM), "input": "0x" });
+        return rpc_response(&request, &sent);
+    }
+    if request["params"][0] == "latest" {
+        request["params"][0] = json!(format!("{tip:#x}"));
+    }
+    let mut response = ethereum_node(&request, &payee(ETHEREUM));
+    if request["method"] == "eth_getTransactionReceipt" {
+        response["result"]["status"] = json!("0x0");
+    }
+    response
+}
+
 #[test]
 fn a_revert_is_reported_at_once_and_recorded_even_without_its_cause() {
     simulate(async {
@@ -412,22 +429,8 @@ fn a_revert_is_reported_at_once_and_recorded_even_without_its_cause() {
         bus.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
         let tip = Arc::new(AtomicUsize::new(2));
         let height = Arc::clone(&tip);
-        let respond = move |request: &Value| {
-            let mut request = request.clone();
-            if request["method"] == "eth_getTransactionByHash" {
-                let block = format!("0x{:064x}", 3);
-                let sent = json!({ "blockHash": block, "from": payee(ETHEREUM), "input": "0x" });
-                return rpc_response(&request, &sent);
-            }
-            if request["params"][0] == "latest" {
-                request["params"][0] = json!(format!("{:#x}", height.load(Ordering::Relaxed)));
-            }
-            let mut response = ethereum_node(&request, &payee(ETHEREUM));
-            if request["method"] == "eth_getTransactionReceipt" {
-                response["result"]["status"] = json!("0x0");
-            }
-            response
-        };
+        let respond =
+            move |request: &Value| node_with_revert(request, height.load(Ordering::Relaxed));
         let node = Node::start(&log, respond).await;
         let mut worker = Worker::new(&bus);
         submit(ETHEREUM, &node, &bus, &mut worker);
@@ -444,6 +447,24 @@ fn a_revert_is_reported_at_once_and_recorded_even_without_its_cause() {
         assert!(matches!(speed_up, Err(CommandError::Refused(_))), "{speed_up:?}");
         tip.store(101, Ordering::Relaxed);
         until(&"the outcome", &handle, || bus.state_of(transfer) == "failed").await;
+    });
+}
+
+#[test]
+fn a_revert_that_is_finalized_when_it_is_first_seen_still_raises_an_alert() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let SignedTransfer { bus, transfer, .. } = SignedTransfer::prepare(&log).await;
+        bus.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
+        let node = Node::start(&log, |request| node_with_revert(request, 101)).await;
+        let mut worker = Worker::new(&bus);
+        submit(ETHEREUM, &node, &bus, &mut worker);
+        let handle = worker.handle();
+        let is_reported = || {
+            handle.alerts().values().any(|open| open.reason.code() == "failed_in_finalized_block")
+        };
+        until(&"the alert", &handle, is_reported).await;
+        assert_eq!(bus.state_of(transfer), "failed");
     });
 }
 

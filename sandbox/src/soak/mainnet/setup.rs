@@ -91,20 +91,13 @@ fn fund(strongroom: &mut Deployment, chain: SoakChain, count: usize) -> Custody 
     let key = if has_nonces { desk.key_of(Protocol::Dkls23Secp256k1) } else { desk.key(network) };
     let house = desk.house_custody(key, network);
     let client = desk.neighbor(&house);
-    // Change can be spent only once it is confirmed.
-    let deposits = if network.funds().has_utxos() { count.min(30) } else { 1 };
-    strongroom.send(&house, deposit * 40);
-    for _ in 0..deposits {
-        strongroom.send(&client, deposit);
-    }
-    desk.await_available(&client.account, deposit * u128::try_from(deposits).expect("a number"));
+    strongroom.deposit(&house, deposit * 40);
     let mut policy = desk.policy();
     let per_day = max_fee * 10 * u128::try_from(count).expect("a number");
     policy["gas_station"][network.to_string()] = json!({
         "account": house.account, "max_fee": max_fee.to_string(), "per_day": per_day.to_string(),
     });
-    // Their nodes report only finalized blocks.
-    if ![NodeFamily::Solana, NodeFamily::Tron].contains(&family) {
+    if !network.funds().hides_recent_blocks() {
         policy["confirmations"][network.to_string()] = json!(CONFIRMED_DEPTH);
     }
     desk.enact(policy);

@@ -172,6 +172,10 @@ strongroom_domain::define_reasons! {
         "the transaction is stuck, because the node rejects it ({rejection})",
         next "Find out why, or propose to cancel the transfer. If another transaction spent its \
          UTXOs, include that transaction's ID";
+    broadcast_keeps_failing(transfer: TransferId, cause: Reason) =
+        "the node responds, but keeps failing to broadcast transfer {transfer}: {cause}",
+        next "Fix the error, or switch to another node. If it concerns only this transfer, have \
+         an initiator propose to cancel it";
     sweep_rejected_by_node(rejection: &str) =
         "the node rejects the sweep ({rejection})",
         next "If this persists, check reconciliation for a shortfall, or propose to cancel it";

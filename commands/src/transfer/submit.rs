@@ -43,7 +43,9 @@ impl Transfers {
         let node = self.node(network)?;
         let tip = self.tip(network)?;
         let transaction = searchable(signed, tip.height, watching);
-        let Some(rejection) = submit(node, &transaction).await? else {
+        let response = submit(node, &transaction).await;
+        let response = response.map_err(|error| watching.tracking.broadcast_failed(error))?;
+        let Some(rejection) = response else {
             tracing::info!(transfer = %id, transaction = transaction.signed.id.as_str(), "submitted");
             watching.submitted(tip);
             if !matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {

@@ -174,6 +174,27 @@ fn a_lagging_replicas_rejection_raises_no_alert() {
 }
 
 #[test]
+fn an_unrecognized_error_that_persists_raises_an_alert_about_its_transfer() {
+    simulate(async {
+        let withdrawal = Withdrawal::dropped(ETHEREUM).await;
+        let chain = EvmNode::for_network(ETHEREUM);
+        let respond = move |request: &Value| {
+            if request["method"] == "eth_sendRawTransaction" {
+                return error(request, "the recipient is on a denylist");
+            }
+            chain.respond(request)
+        };
+        let worker = withdrawal.start(respond).await;
+        let handle = worker.handle();
+        let alert = || handle.alerts().into_iter().find(|((job, _), _)| *job == Transfers::NAME);
+        until(&"an alert", &handle, || alert().is_some()).await;
+        let reason = alert().unwrap().1.reason;
+        assert_eq!(reason.code(), "broadcast_keeps_failing");
+        assert!(reason.diagnostic().unwrap().contains("denylist"), "{reason}");
+    });
+}
+
+#[test]
 fn a_transaction_that_a_reorg_drops_is_rebroadcast_before_it_was_due_to_confirm() {
     simulate(async {
         let withdrawal = Withdrawal::dropped(ETHEREUM).await;

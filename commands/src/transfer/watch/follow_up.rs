@@ -1,5 +1,6 @@
 //! Ends a step that made no progress: searches for a transaction that isn't accounted for, and holds
-//! back the alert about a rejection until a lagging node can't explain it.
+//! back the alert about a rejection until a lagging node can't explain it. It also notices
+//! when broadcasts keep failing with an error that the node's client doesn't recognize.
 
 use super::{
     OnChain, Watching,
@@ -11,7 +12,8 @@ use crate::{
     worker::{Next, StepError},
 };
 use std::time::Duration;
-use strongroom_domain::{Command, Network, TransferId, transfer::Transfer};
+use strongroom_chains::planner;
+use strongroom_domain::{Command, Network, TransferId, governance::Role, transfer::Transfer};
 use strongroom_rpc::RejectionReason;
 use tokio::time::Instant;
 
@@ -25,6 +27,9 @@ const LAG_POLLS: u32 = 3;
 const MIN_LAG: Duration = Duration::from_secs(10);
 const MAX_LAG: Duration = Duration::from_mins(10);
 
+/// How long a broadcast's error counts as an outage. It ends before the worker alerts about one.
+const BROADCAST_PATIENCE: Duration = Duration::from_mins(5);
+
 impl Transfers {
     /// Returns a step's final result, given the `result` of its action.
     pub(in crate::transfer) async fn follow_up(
@@ -34,6 +39,8 @@ impl Transfers {
         result: Result<Next, StepError>,
         watching: &mut Watching,
     ) -> Result<Next, StepError> {
+        let result =
+            self.check_failing_broadcast(id, transfer, result, &mut watching.tracking).await;
         let rejection = watching.tracking.rejection;
         let is_idle = matches!(
             result,
@@ -66,6 +73,38 @@ impl Transfers {
             Ok(None) => result?,
         };
         Ok(self.allow_for_lag(transfer, next, rejection, &mut watching.tracking))
+    }
+
+    /// Returns `result`, unless broadcasts keep failing although the node responds. The error may
+    /// then be about the fee, so an underpriced attempt is replaced. Any other needs an operator.
+    async fn check_failing_broadcast(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        result: Result<Next, StepError>,
+        tracking: &mut Tracking,
+    ) -> Result<Next, StepError> {
+        let since = tracking.failing_since.take();
+        let error = tracking.broadcast_error.take().filter(|error| result.as_ref() == Err(error));
+        let Some(StepError::Unavailable(cause)) = error else { return result };
+        let (Transfer::Signed(attempts) | Transfer::Broadcast(attempts)) = transfer else {
+            return result;
+        };
+        let network = attempts.request.intent.network();
+        let since = *tracking.failing_since.insert(since.unwrap_or_else(Instant::now));
+        if since.elapsed() < BROADCAST_PATIENCE || network.has_own_node() {
+            return result;
+        }
+        let node = self.node(network)?;
+        node.tip().await?;
+        let can_bump = planner(network)?.can_speed_up(network);
+        if can_bump && self.is_underpriced(attempts).await? {
+            return Box::pin(self.replace(id, attempts, attempts.returns)).await;
+        }
+        // A sequencer's outage affects all transfers alike.
+        let wait = self.wait(self.settings.look_every, reasons::broadcast_keeps_failing(id, cause));
+        let wait = wait.alert(Role::Administrator).shared(format!("broadcasts on {network}"));
+        Ok(self.wait_in_queue(attempts).unwrap_or(Next::Wait(wait)))
     }
 
     /// Returns `None` unless the search changes what the transfer does next.

@@ -4,7 +4,7 @@ use super::ChainLook;
 use crate::{reasons, worker::StepError};
 use std::time::Duration;
 use strongroom_domain::{Command, Timestamp, Txid, deposit::BlockRef, transfer::SignedAttempt};
-use strongroom_rpc::{ChainNode, RejectionReason, TransactionStatus};
+use strongroom_rpc::{ChainNode, NodeError, RejectionReason, TransactionStatus};
 use tokio::time::{Instant, timeout};
 
 /// How long a lookup may delay a transfer's next action.
@@ -33,6 +33,10 @@ pub(in crate::transfer) struct Tracking {
     pub(super) needs_search: bool,
     /// The current step's last rejection.
     pub(in crate::transfer) rejection: Option<RejectionReason>,
+    /// The error of the current step's broadcast, if the node neither accepted nor rejected it.
+    pub(super) broadcast_error: Option<StepError>,
+    /// Since when every step has ended with such an error.
+    pub(super) failing_since: Option<Instant>,
 }
 
 struct Included {
@@ -52,6 +56,11 @@ impl Tracking {
         self.last_seen = Some(attempt);
         self.included = None;
         self.broadcast_at = Some(Instant::now());
+    }
+
+    /// Records a broadcast's error, and converts it.
+    pub(in crate::transfer) fn broadcast_failed(&mut self, error: NodeError) -> StepError {
+        self.broadcast_error.insert(error.into()).clone()
     }
 
     /// Returns whether the node last had this attempt in its mempool.

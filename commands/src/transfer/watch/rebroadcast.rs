@@ -117,7 +117,8 @@ impl ChainLook<'_> {
                 continue;
             }
             let signed = self.transaction(attempt, watching).signed;
-            let outcome = self.node.submit(&signed, self.tip.height).await?;
+            let outcome = self.node.submit(&signed, self.tip.height).await;
+            let outcome = outcome.map_err(|error| watching.tracking.broadcast_failed(error))?;
             if let BroadcastOutcome::Rejected(rejection) = outcome {
                 is_underpriced |= rejection.reason == RejectionReason::FeeTooLow;
                 newest_rejection.get_or_insert(rejection);

@@ -13,14 +13,14 @@ use crate::{
     issuer_freezes::{probe_destination, probe_source},
     lookup::{self, active_wallet},
     reasons,
-    transfer::estimate,
+    transfer::{estimate, try_plan},
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
-use rejected::Rejected;
+use rejected::{ALERT_DELAY, Rejected};
 use simulations::Simulations;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use strongroom_chains::{Estimate, TxParams, key_address, planner};
+use strongroom_chains::{Estimate, PlanError, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
     InternalTransferLimits, Network, Priority, Reason, Refusal, State, Stream, Timestamp, Tokens,
@@ -173,6 +173,15 @@ impl InternalTransfers {
             scratch.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
         }
+        self.execute(command, scratch).await
+    }
+
+    /// Records a command, unless it requests a transfer that is bound to fail.
+    async fn execute(
+        &self,
+        command: Command,
+        scratch: &mut InternalTransferScratch,
+    ) -> Result<Next, StepError> {
         let mut fan_out = None;
         if let Command::RequestInternalTransfer(requested) = &command {
             let InternalRequested { intent, internal } = requested;
@@ -181,8 +190,14 @@ impl InternalTransfers {
                 return Ok(Next::Continue);
             }
             scratch.rejected.clear(intent.asset, internal.from);
-            let is_fan_out = TransferRequest::from(requested).is_fan_out();
-            fan_out = internal.utxos.first().filter(|_| is_fan_out).cloned();
+            let request = TransferRequest::from(requested);
+            if request.is_fan_out() {
+                fan_out = internal.utxos.first().cloned();
+            } else if !internal.utxos.is_empty()
+                && let Some(wait) = Box::pin(self.wait_if_unplannable(&request)).await
+            {
+                return Ok(Next::Wait(wait));
+            }
         }
         match self.bus.record(command).await {
             Ok(_) => {
@@ -196,6 +211,17 @@ impl InternalTransfers {
             )),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Returns a wait if no transaction can be built from the chosen UTXOs, for example because its
+    /// change would be below Cardano's minimum. The transfer would fail, and be chosen again.
+    async fn wait_if_unplannable(&self, request: &TransferRequest) -> Option<StateReason> {
+        let error = try_plan(&self.bus, &self.nodes, request).await.ok()?.err()?;
+        if !matches!(error, PlanError::Impossible(_) | PlanError::AboveMaxFee(_)) {
+            return None;
+        }
+        let wait = StateReason::new(reasons::internal_transfer_unplannable(error.reason()));
+        Some(wait.alert(Role::Initiator).delayed(ALERT_DELAY))
     }
 
     /// Decides a wallet's next step from the state. `tx_params` has the network's fees, once they

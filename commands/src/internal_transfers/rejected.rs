@@ -20,7 +20,7 @@ const NATIVE_RETRY_INTERVAL: Duration = Duration::from_mins(1);
 /// addresses would leave no time for the others.
 const FIRST_RETRY: Duration = Duration::from_secs(10);
 /// How long a transfer must keep failing before an alert opens.
-const ALERT_DELAY: Duration = Duration::from_mins(5);
+pub(super) const ALERT_DELAY: Duration = Duration::from_mins(5);
 
 /// The rejected transfers, by asset and source address.
 #[derive(Default)]

@@ -32,6 +32,10 @@ strongroom_domain::define_reasons! {
     internal_transfer_refused(cause: Reason) =
         "an internal transfer was refused: {cause}",
         next "Fix the cause, which may need a proposal";
+    internal_transfer_unplannable(cause: Reason) =
+        "an internal transfer can't be built from the wallet's UTXOs: {cause}",
+        next "Move the funds with a withdrawal, or wait for the wallet's UTXOs or the fees to \
+         change";
     awaiting_fan_out() =
         "waiting for a fan-out to split the wallet's largest UTXO";
     awaiting_fan_out_retry(retry_at: Timestamp) =

@@ -208,7 +208,7 @@ async fn estimate_fee(
 }
 
 /// Returns the payment's fee, or why it can't be planned now.
-async fn try_plan(
+pub(crate) async fn try_plan(
     bus: &Bus,
     nodes: &ChainNodes,
     transfer: &TransferRequest,

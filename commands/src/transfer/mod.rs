@@ -52,8 +52,8 @@ mod watch;
 
 pub use crate::lookup::trusted_participants;
 pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
-pub(crate) use destination::estimate;
 pub use destination::{FeeEstimate, check_payment, default_max_fee, pays_contract};
+pub(crate) use destination::{estimate, try_plan};
 pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure};
 pub use speed_up::check_speed_up;
 

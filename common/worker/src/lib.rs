@@ -81,7 +81,7 @@ use std::{
 };
 use strongroom_chains::TransactionError;
 use strongroom_domain::{
-    Network, Reason, Refusal, Stream, Timestamp, governance::Role, reason::ReasonRenderer,
+    Amount, Network, Reason, Refusal, Stream, Timestamp, governance::Role, reason::ReasonRenderer,
 };
 use strongroom_rpc::NodeError;
 use strongroom_store::ReadError;
@@ -201,6 +201,29 @@ pub struct Alert {
     pub role: Role,
     /// A common cause. Items of a job that name the same cause share one alert.
     pub shared: Option<String>,
+    /// Boxed, because few waits have one.
+    shortage: Option<Box<Shortage>>,
+}
+
+/// See [`StateReason::shortage`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Shortage {
+    job: &'static str,
+    needed: Amount,
+}
+
+impl Alert {
+    const fn new(role: Role) -> Self {
+        Self { role, shared: None, shortage: None }
+    }
+
+    fn identity(&self) -> (Role, Option<&str>) {
+        (self.role, self.shared.as_deref())
+    }
+
+    fn needed(&self) -> Option<Amount> {
+        self.shortage.as_ref().map(|shortage| shortage.needed)
+    }
 }
 
 /// Why a step failed, which determines how the worker retries it.
@@ -255,7 +278,7 @@ pub struct Waiting {
 impl Waiting {
     /// Returns whether this continues the `earlier` wait, possibly with different details.
     fn continues(&self, earlier: &Self) -> bool {
-        self.alert == earlier.alert
+        self.alert.as_ref().map(Alert::identity) == earlier.alert.as_ref().map(Alert::identity)
             && self.unavailable == earlier.unavailable
             && (self.alert.is_none()
                 || self.reason.next_step_template() == earlier.reason.next_step_template())
@@ -266,7 +289,7 @@ impl Waiting {
 /// closed explicitly.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OpenAlert {
-    /// The reason of the first item that shares the alert.
+    /// The reason of the first item that shares the alert or, in a shortage, that needs the most.
     pub reason: Reason,
     /// When the earliest of the items began waiting.
     pub since: Timestamp,
@@ -429,13 +452,17 @@ impl WorkerHandle {
             let (item_or_cause, alert, reason) = match (alert, unavailable) {
                 (Some(alert), _) => (alert.shared.clone().unwrap_or(item), alert, reason),
                 (None, Some(dependency)) if began.elapsed() >= UNAVAILABLE_ALERT_AFTER => {
-                    let alert = Alert { role: Role::Administrator, shared: None };
+                    let alert = Alert::new(Role::Administrator);
                     (dependency, alert, reasons::prolonged_outage(reason))
                 }
                 (None, _) => continue,
             };
+            let job = alert.shortage.as_ref().map_or(job, |shortage| shortage.job);
             let new = OpenAlert { reason, since, alert, items: 0 };
-            let open = alerts.entry((job, item_or_cause)).or_insert(new);
+            let open = alerts.entry((job, item_or_cause)).or_insert_with(|| new.clone());
+            if new.alert.needed() > open.alert.needed() {
+                (open.reason, open.alert) = (new.reason, new.alert);
+            }
             (open.since, open.items) = (open.since.min(since), open.items.saturating_add(1));
         }
         alerts
@@ -488,7 +515,7 @@ impl StateReason {
     /// a next step, which becomes the alert's action.
     #[must_use]
     pub fn alert(self, role: Role) -> Self {
-        Self { alert: Some(Alert { role, shared: None }), ..self }
+        Self { alert: Some(Alert::new(role)), ..self }
     }
 
     /// Raises the alert only once the item has waited for `alert_delay`, for waits that usually
@@ -506,6 +533,17 @@ impl StateReason {
             alert.shared = Some(cause.into());
         }
         self
+    }
+
+    /// Like [`Self::shared`], for a limit or a balance that items of several jobs find too low. The
+    /// alert belongs to `job`, and has the reason of the item that has `needed` the most, so that
+    /// its next step helps them all.
+    #[must_use]
+    pub fn shortage(mut self, job: &'static str, cause: String, needed: Amount) -> Self {
+        if let Some(alert) = &mut self.alert {
+            alert.shortage = Some(Box::new(Shortage { job, needed }));
+        }
+        self.shared(cause)
     }
 }
 

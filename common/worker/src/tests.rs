@@ -122,6 +122,21 @@ async fn an_unavailable_service_is_retried_without_limit() {
     assert_eq!(worker.handle().fatal_error(), None);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_shortage_has_one_steady_alert_with_the_greatest_need() {
+    let (worker, _) = start(3, |item, step| {
+        let needed = Amount::new((item % 2 * 100 + step).into());
+        let wait = StateReason::new(waits::observers(item)).alert(Role::Officer);
+        Ok(Next::Wait(wait.shortage("owner", "a limit".to_owned(), needed)))
+    });
+    let alert = || worker.handle().alerts().remove(&("owner", "a limit".to_owned())).unwrap();
+    sleep(Duration::from_secs(1)).await;
+    let first = alert();
+    assert_eq!((first.reason, first.items), (waits::observers(1), 3));
+    sleep(Duration::from_mins(3)).await;
+    assert_eq!(alert().since, first.since);
+}
+
 /// The other items continue.
 #[tokio::test(start_paused = true)]
 async fn an_item_that_always_fails_is_set_aside() {

@@ -90,6 +90,6 @@ pub use message::{Message, MessageScheme, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
 pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TxParams};
 pub use policy::{PolicyAddressError, canonicalize};
-pub use pricing::{Escalation, FeeShortfall};
+pub use pricing::{Escalation, FeeShortfall, round_up, sufficient_limit};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;

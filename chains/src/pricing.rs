@@ -35,13 +35,12 @@ pub struct FeeShortfall {
 }
 
 impl FeeShortfall {
-    /// Returns the max fee to suggest. It still suffices if fees double during the vote, and has
-    /// one significant digit, so that it doesn't change with every block.
+    /// Returns the max fee to suggest. See [`sufficient_limit`].
     ///
     /// `covered` is the part of the fee limit that others provide: a subsidy, or the other members
     /// of a batch.
     pub fn sufficient_max_fee(&self, covered: Amount) -> Amount {
-        self.max_fee_with_margin(covered, 100, 1)
+        sufficient_limit(self.needed, covered)
     }
 
     /// Returns [`Self::sufficient_max_fee`], followed by max fees with ever less margin, in case
@@ -68,8 +67,15 @@ impl FeeShortfall {
     }
 }
 
+/// Returns the limit to suggest for a cost of `needed`, of which others pay `covered`. It still
+/// suffices if fees double during the vote, and has one significant digit, so that it doesn't change
+/// with every block.
+pub fn sufficient_limit(needed: Amount, covered: Amount) -> Amount {
+    round_up(needed.saturating_add(needed).saturating_sub(covered), 1)
+}
+
 /// Rounds up to this many significant digits. Saturates on overflow.
-fn round_up(amount: Amount, digits: u32) -> Amount {
+pub fn round_up(amount: Amount, digits: u32) -> Amount {
     let length = amount.units().checked_ilog10().map_or(0, |log| log.saturating_add(1));
     let step = 10_u128.saturating_pow(length.saturating_sub(digits));
     Amount::new(amount.units().div_ceil(step).saturating_mul(step))

@@ -35,6 +35,7 @@ use top_up::UnfundedSweep;
 mod choice;
 mod fan_out;
 mod rejected;
+mod shortage;
 mod simulations;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ mod tiers;
 mod top_up;
 
 pub(crate) use fan_out::is_fan_out_imminent;
+pub(crate) use shortage::{needs_native_asset, too_expensive};
 
 /// The job that requests internal transfers. Its items are the wallets that were rotated, hold
 /// funds at deposit addresses, have too many UTXOs, or are outside their balance range.
@@ -359,6 +361,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
     if pending.moving.len() >= max_pending {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
+    let above_limits = |cost| Step::Wait(too_expensive(state, wallet, from.network, &limits, cost));
     let tokens = state.tokens();
     let native = from.network.native_asset();
     let choice = if is_empty(from) {
@@ -391,12 +394,12 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::Needs(_) if rejected.contains(native, AddressPath::OMNIBUS) => {
             Ok(wait(reasons::awaiting_gas_top_up()))
         }
-        Choice::Needs(amount) => Ok(Step::Wait(needs_native_asset(from, amount))),
+        Choice::Needs(amount) => Ok(Step::Wait(needs_native_asset(wallet, from, amount))),
         // Pending transfers release most of their share of the budget when they confirm.
         Choice::TooExpensive(cost) if !pending.moving.is_empty() && cost <= limits.max_fee => {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
-        Choice::TooExpensive(cost) => Ok(Step::Wait(too_expensive(from.network, &limits, cost))),
+        Choice::TooExpensive(cost) => Ok(above_limits(cost)),
         Choice::TooLittle if !pending.moving.is_empty() => {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
@@ -410,11 +413,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::TooLittle => {
             let key = key_of(state, from)?;
             let cost = input.fee.and_then(|fee| fee(native, key, 1));
-            Ok(Step::Wait(too_expensive(
-                from.network,
-                &limits,
-                cost.unwrap_or(Amount::new(u128::MAX)),
-            )))
+            Ok(above_limits(cost.unwrap_or(Amount::new(u128::MAX))))
         }
     }
 }
@@ -445,37 +444,6 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
 fn not_allowed(refusal: &Refusal) -> Step {
     let reason = reasons::sweeps_need_gas_station(&refusal.reason);
     Step::Wait(StateReason::new(reason).alert(Role::Compliance))
-}
-
-/// Returns the alert for an internal transfer whose `cost` exceeds the max fee or the budget. The
-/// limits that it suggests still suffice if fees double while the quorum votes.
-pub(crate) fn too_expensive(
-    network: Network,
-    limits: &InternalTransferLimits,
-    cost: Amount,
-) -> StateReason {
-    let is_above_max_fee = cost > limits.max_fee;
-    let new_max_fee = if is_above_max_fee { cost.saturating_add(cost) } else { limits.max_fee };
-    // A token's top-ups and its sweep can each take the whole max fee.
-    let both = new_max_fee.saturating_add(new_max_fee);
-    let new_total = limits.budget.authorized().saturating_add(both).max(limits.total);
-    let [max_fee, total, left, new_max_fee, new_total] =
-        [limits.max_fee, limits.total, limits.budget.left(limits.total), new_max_fee, new_total]
-            .map(|amount| network.native_asset().amount(amount));
-    let reason = match (limits.rotation, is_above_max_fee) {
-        (Some(_), true) => reasons::rotation_max_fee_too_low(max_fee, new_max_fee, new_total),
-        (Some(_), false) => reasons::rotation_budget_low(left, total, new_total),
-        (None, true) => reasons::gas_station_max_fee_too_low(max_fee, new_max_fee, new_total),
-        (None, false) => reasons::daily_fee_budget_low(left, total, new_total),
-    };
-    StateReason::new(reason).alert(Role::Initiator)
-}
-
-/// Returns the alert for an omnibus address that lacks `amount` of the native asset for fees.
-pub(crate) fn needs_native_asset(from: &ActiveWallet, amount: Amount) -> StateReason {
-    let amount = from.network.native_asset().amount(amount);
-    let address = address_text(from, AddressPath::OMNIBUS);
-    StateReason::new(reasons::omnibus_address_lacks_gas(&address, amount)).alert(Role::Initiator)
 }
 
 /// Returns the address, or its derivation path if the log lacks it.

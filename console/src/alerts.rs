@@ -29,6 +29,7 @@ const JOB_PAGES: &[(&str, &str, &str)] = &[
     ("authentication", "View events", "/security?category=authentication#events"),
     ("blocks", "View node", "/reconciliation#networks"),
     ("checkpoints", "View witnesses", "/security#witnesses"),
+    ("internal_transfers", "View policy", "/policy"),
     ("mail", "View users", "/users"),
     ("mempool", "View node", "/reconciliation#networks"),
     ("missing_nodes", "View node", "/reconciliation#networks"),

@@ -176,7 +176,7 @@ fn an_alert_names_the_sibling_that_keeps_a_rotated_key_in_use() {
 fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
     let native = |units| NETWORK.native_asset().amount(Amount::new(units));
-    let too_low = reasons::rotation_max_fee_too_low(native(1_000), native(2_002), native(4_004));
+    let too_low = reasons::rotation_max_fee_too_low(native(1_000), native(3_000), native(9_000));
     assert_eq!(alert(next(&state, 1_001)), too_low);
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
@@ -188,10 +188,25 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
     // The first internal transfer was authorized to cost 800, so 700 of 1 500 are left.
-    let used_up = reasons::rotation_budget_low(native(700), native(1_500), native(2_800));
+    let used_up = reasons::rotation_budget_low(native(700), native(1_500), native(3_800));
     assert_eq!(alert(next(&state, 701)), used_up);
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
+}
+
+#[test]
+fn the_suggested_daily_budget_covers_every_wallets_deposits_but_no_dust() {
+    let mut state = running_low();
+    receive(&mut state, OLD, AddressPath::OMNIBUS, 300_000);
+    for n in 1..=5 {
+        receive(&mut state, OLD, AddressPath::deposit(n), 100_000);
+        receive(&mut state, NEW, AddressPath::deposit(n), 100_000);
+        receive(&mut state, OLD, AddressPath::deposit(n + 5), 100);
+    }
+    let [max_fee, sufficient, per_day] =
+        [1_000, 3_000, 63_000].map(|units| UTXOS.amount(Amount::new(units)));
+    let expected = reasons::gas_station_max_fee_too_low(max_fee, sufficient, per_day);
+    assert_eq!(alert(next(&state, 1_001)), expected);
 }
 
 /// Returns a token with a minimum sweep of 70, and the token list of a policy that admits it.

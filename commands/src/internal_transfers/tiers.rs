@@ -142,10 +142,10 @@ fn move_excess(
         return Ok(Step::Wait(StateReason::new(reasons::remainder_not_worth_fee())));
     }
     if cost > max_fee {
-        return Ok(Step::Wait(too_expensive(from.network, limits, cost)));
+        return Ok(Step::Wait(too_expensive(state, wallet, from.network, limits, cost)));
     }
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
-        return Ok(Step::Wait(needs_native_asset(from, max_fee)));
+        return Ok(Step::Wait(needs_native_asset(wallet, from, max_fee)));
     }
     let load = Load { from: AddressPath::OMNIBUS, asset, utxos, amount, max_fee, gas_for: None };
     request_internal_transfer(input, limits, load)

@@ -86,8 +86,10 @@ impl UnfundedSweep {
             Choice::Move(load) if has_others && starves_subsidies(&limits, &load) => awaited,
             Choice::Move(load) => request_internal_transfer(input, &limits, load)?,
             Choice::TooExpensive(cost) if has_others && cost <= limits.max_fee => awaited,
-            Choice::TooExpensive(cost) => Step::Wait(too_expensive(from.network, &limits, cost)),
-            Choice::Needs(amount) => Step::Wait(needs_native_asset(from, amount)),
+            Choice::TooExpensive(cost) => {
+                Step::Wait(too_expensive(state, wallet, from.network, &limits, cost))
+            }
+            Choice::Needs(amount) => Step::Wait(needs_native_asset(wallet, from, amount)),
             // The gas has just arrived.
             Choice::TooLittle => awaited,
         })

@@ -8,7 +8,7 @@ use crate::{
     internal_transfers::{InternalTransfers, needs_native_asset, too_expensive},
     lookup::active_wallet,
     reasons,
-    worker::{Next, StateReason, StepError, after},
+    worker::{Job as _, Next, StateReason, StepError, after},
 };
 use std::sync::Arc;
 use strongroom_chains::{Estimate, PlanError, PlannedTx, planner};
@@ -134,14 +134,22 @@ impl Transfers {
         }
         let alert = if missing > headroom.in_limits() {
             let total = headroom.committed.saturating_add(missing).saturating_add(follow_up);
-            too_expensive(intent.network(), &headroom.limits, total)
+            self.bus.read(|state| {
+                too_expensive(state, intent.wallet, intent.network(), &headroom.limits, total)
+            })
         } else if missing > headroom.in_account {
             let amount = intent.network().native_asset().amount(wanted);
             let reason = reasons::fee_account_lacks_gas(intent.fee_account, amount);
-            StateReason::new(reason).alert(Role::Initiator)
+            let wait = StateReason::new(reason).alert(Role::Initiator);
+            wait.shortage(
+                InternalTransfers::NAME,
+                format!("account {}", intent.fee_account),
+                wanted,
+            )
         } else {
             self.bus.read(|state| {
-                active_wallet(state, intent.wallet).map(|from| needs_native_asset(from, wanted))
+                active_wallet(state, intent.wallet)
+                    .map(|from| needs_native_asset(intent.wallet, from, wanted))
             })?
         };
         Ok(Some(Next::Wait(alert.until(after(now, self.settings.look_every)))))

@@ -2,7 +2,10 @@
 //! and each dip in fees would close the alert, and the next step would notify users of a new one.
 
 use super::{SHORT_WAIT, Transfers};
-use crate::worker::{Next, StateReason, StepError, after};
+use crate::{
+    reasons,
+    worker::{Next, StateReason, StepError, after},
+};
 use std::time::Duration;
 use strongroom_domain::{TransferId, transfer::Transfer};
 use tokio::time::Instant;
@@ -38,7 +41,11 @@ impl Transfers {
         }
         let is_inconclusive = |alert: &LastAlert| match &result {
             Ok(Next::Wait(wait)) => {
-                let is_about_fees = alert.wait.reason.param("sufficient_max_fee").is_some();
+                let suggests = |name: &str| alert.wait.reason.param(name).is_some();
+                // A new policy doesn't change the transfer, which may then wait for its gas.
+                let is_about_fees = suggests("sufficient_max_fee")
+                    || (suggests("sufficient_total")
+                        && wait.reason == reasons::awaiting_inclusion());
                 is_about_fees && wait.alert.is_none() && !self.mined.contains(id)
             }
             Err(StepError::Unavailable(_)) => true,

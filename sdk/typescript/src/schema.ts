@@ -703,7 +703,7 @@ export interface paths {
         put?: never;
         /**
          * Switches an unconfirmed transaction to high priority, and bumps its fee at once.
-         * @description The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or `broadcast`. To speed up a member of a batch, use the batch's ID.
+         * @description The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or `broadcast`. To speed up a member of a batch, use the batch's ID. Without `max_fee`, it is refused if the fee can't be bumped.
          */
         post: operations["speed_up_transaction"];
         delete?: never;
@@ -2870,7 +2870,7 @@ export interface components {
              */
             fee_account_id?: string | null;
             /**
-             * @description The maximum network fee, in base units of the network's native asset. Default: three times
+             * @description The maximum network fee, in base units of the network's native asset. Default: ten times
              *     the estimated fee, and on UTXO networks at least a quarter of the policy's limit; without an
              *     estimate, the policy's limit. The fee is capped at the account's balance and at the policy's
              *     limit.

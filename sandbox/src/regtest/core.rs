@@ -247,6 +247,8 @@ impl BitcoinRegtest for Core {
             .args(["-server", "-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.0001"])
             // Relay only standard transactions, as on mainnet.
             .arg("-acceptnonstdtxn=0")
+            // As on mainnet. Otherwise each block checks the whole block index.
+            .arg("-checkblockindex=0")
             // The cache is small because many nodes run at the same time.
             .args(["-printtoconsole=0", "-dbcache=16", "-keypool=10"])
             .args(&self.settings);

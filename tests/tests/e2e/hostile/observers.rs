@@ -61,7 +61,7 @@ type ChainLie = fn(&mut TestLedger, &TestWallet);
 fn start() -> (Cluster, TestWallet, TestWallet) {
     let mut cluster = Cluster::start(clock());
     change_policy(&mut cluster.ledger, |policy| {
-        let network = Network::TRON;
+        let network = Network::TRON_NILE;
         let address = unknown_address(network);
         let max_fee = MaxFee { asset: network.native_asset(), max: Amount::new(ETHER) };
         policy.destinations.push(Destination {
@@ -76,7 +76,8 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     // The wallets are funded before the policy requires observers.
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let ether = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let tron = cluster.create_wallet_with(Network::TRON, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
+    let tron =
+        cluster.create_wallet_with(Network::TRON_NILE, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
     require_observers(&mut cluster.ledger);
     (cluster, ether, tron)
 }
@@ -117,7 +118,7 @@ fn require_observers(ledger: &mut TestLedger) {
     let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
     agree(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
     change_policy(ledger, |policy| {
-        let networks = [Network::ETHEREUM_DEV, Network::TRON].into();
+        let networks = [Network::ETHEREUM_DEV, Network::TRON_NILE].into();
         let scope = Scope { networks, ..Scope::default() };
         let effect = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
         policy.rules.push(PolicyRule { scope, ..rule(RULE, effect) });

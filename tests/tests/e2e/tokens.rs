@@ -113,7 +113,8 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     strongroom.networks.ethereum.freeze(&contract, &frozen.address);
     strongroom.networks.ethereum.pay_token(&contract, &frozen.address, DEPOSITED);
     strongroom.deposit_token(&payment.custody, &contract, DEPOSITED);
-    let is_told = |alerts: &Value| alerts.to_string().contains("the issuer has frozen");
+    let message = format!("issuer has frozen deposit address {}", frozen.address);
+    let is_told = |alerts: &Value| alerts.to_string().contains(&message);
     desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
         strongroom.networks.mine(network, 1);
         balance(&client.address) == 0 && is_told(alerts)

@@ -230,6 +230,14 @@ impl Job for Transfers {
         }
         let result = self.advance(*id, &transfer, scratch).await;
         let result = self.follow_up(*id, &transfer, result, &mut scratch.watching).await;
+        // A raise may have been approved while the step waited for the node. Its advice would then
+        // be about the old limit, such as to cancel a transfer that can now be paid.
+        let fee_limit = |transfer: &Transfer| Some(transfer.request()?.fee_limit());
+        if matches!(result, Ok(Next::Wait(_)))
+            && self.bus.read(|state| fee_limit(state.transfers.get(id)?)) > fee_limit(&transfer)
+        {
+            return Ok(Next::Continue);
+        }
         let next = self.keep_alert(*id, &transfer, result, &mut scratch.last_alert)?;
         // An automatic transfer has no recipient to notify.
         let payment = transfer.attempts().filter(|attempts| !attempts.request.is_automatic());

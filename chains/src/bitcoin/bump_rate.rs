@@ -30,7 +30,7 @@ pub(super) fn plan_bump(
     {
         return Ok(last);
     }
-    // If this fails too, a higher max fee isn't the remedy.
+    // If this fails too, a higher max fee won't help.
     let unlimited = build(FeeBump { max_fee: Amount::new(u128::MAX), ..bump })?;
     let parent_fee = parent(stuck.attempts, stuck.returns).map_or(Amount::ZERO, |paid| paid.fee);
     let needed = unlimited.fee.saturating_add(parent_fee);

@@ -1,7 +1,7 @@
 //! Turns a planner's [`FeeShortfall`] into a reason whose next step works.
 //!
-//! A suggested max fee has passed the checks that its proposal will face. Every reason whose remedy
-//! is a higher max fee has the parameter `sufficient_max_fee`, which the console and the CLI offer.
+//! A suggested max fee has passed the checks that its proposal will face. Every reason that asks
+//! for a higher max fee has the parameter `sufficient_max_fee`, which the console and the CLI offer.
 
 use super::{Transfers, call::lacks_grant};
 use crate::{

@@ -16,7 +16,7 @@ const MAX_AGE: Duration = Duration::from_mins(30);
 /// The alert that a transfer's step last raised.
 pub(super) struct LastAlert {
     wait: StateReason,
-    /// The transfer at that time. Any change to it may be the remedy.
+    /// The transfer at that time. Any change to it may resolve the alert.
     transfer: Transfer,
     time: Instant,
 }

@@ -151,7 +151,7 @@ async fn check_tokens(
         let subject = format!("token {asset}");
         let result = timeout(RESPONSE_TIMEOUT, describe_token(config, *asset, token)).await;
         let result = result.unwrap_or_else(|_| Err(anyhow!("its node doesn't respond")));
-        // Closing is the only remedy for a token that is in use.
+        // Closing is the only option for a token that is in use.
         if token.closed {
             list.advise(&subject, result)?;
         } else {

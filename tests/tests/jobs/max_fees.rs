@@ -8,9 +8,10 @@ use super::{clock, simulate, until};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 use strongroom_chains::ethereum;
-use strongroom_commands::transfer::{Transfers, check_speed_up};
-use strongroom_commands::worker::{Job as _, OpenAlert, Worker, WorkerHandle};
+use strongroom_commands::transfer::{TransferScratch, TransferSettings, Transfers, check_speed_up};
+use strongroom_commands::worker::{Job as _, Next, OpenAlert, Worker, WorkerHandle};
 use strongroom_commands::{Bus, CommandError};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::Protocol;
@@ -132,5 +133,38 @@ fn the_tip_escalates_to_the_max_fee_and_one_alert_suggests_a_sufficient_one() {
         cap_max_fees(&bus, Amount::new(7 * GAS)).await;
         await_reason(handle, second, "stuck_at_max_fee").await;
         assert_eq!(suggested_max_fee(handle), Amount::new(7 * GAS));
+    });
+}
+
+#[test]
+fn a_raise_that_is_approved_during_a_step_causes_no_alert() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let node = demanding_node(&log, Arc::default()).await;
+        let cluster = SignerCluster::new(&log).await;
+        let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
+        let bus = &cluster.bus;
+        let wallet = bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
+        bus.fund(&wallet, &[1_000_000_000]).await;
+        let transfer = bus.withdraw(&wallet, 1_000, GAS / 2).await;
+        let mut worker = Worker::new(bus);
+        let nodes = client(ETHEREUM, node.address);
+        node.watch(&nodes, bus, &mut worker);
+        let (signers, checkpoints) = cluster.start(bus, &mut worker);
+        let settings = TransferSettings::default();
+        let job = Transfers::new(bus.clone(), signers, checkpoints, nodes, settings);
+        let mut scratch = TransferScratch::default();
+        let has_alert = |next: &Next| matches!(next, Next::Wait(wait) if wait.alert.is_some());
+        let next = job.step(&transfer, &mut scratch).await.unwrap();
+        assert!(has_alert(&next), "{next:?}");
+
+        // Once the cached fees have expired, the step has to wait for the node.
+        tokio::time::advance(Duration::from_mins(2)).await;
+        let mut step = Box::pin(job.step(&transfer, &mut scratch));
+        assert!(futures::FutureExt::now_or_never(&mut step).is_none());
+        let max_fee = Amount::new(20 * GAS);
+        bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
+        let next = step.await.unwrap();
+        assert!(!has_alert(&next), "{next:?}");
     });
 }

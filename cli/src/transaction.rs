@@ -283,7 +283,10 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         let txid = unless_empty(&attempt.text("txid"), |txid| format!(", {txid}"));
         (
             "Attempt",
-            format!("{number}: {purpose}, fee {}{txid}", attempt.native_amount("fee", network)),
+            format!(
+                "{number}: {purpose}, fee up to {}{txid}",
+                attempt.native_amount("fee", network)
+            ),
         )
     });
     let fields = [

@@ -64,13 +64,8 @@ strongroom_domain::define_reasons! {
     withdrawal_fee_unaffordable(cause: Reason) =
         "{cause}, and it can't be raised that far",
         next "Cancel the withdrawal, unless it can wait for lower fees";
-    max_fee_above_policy(
-        cause: Reason,
-        sufficient_max_fee: AssetAmount,
-        obstacle: Reason,
-        rule: ReasonParam,
-    ) =
-        "{cause}, and the policy doesn't allow a sufficient max fee: {obstacle}",
+    max_fee_above_policy(cause: Reason, sufficient_max_fee: AssetAmount, rule: ReasonParam) =
+        "{cause}, and policy rule {rule} doesn't allow a sufficient max fee",
         next "Propose a policy whose rule {rule} allows a max fee of {sufficient_max_fee}, and \
          then propose that max fee. Or wait for lower fees";
     max_fee_unfunded(cause: Reason, sufficient_max_fee: AssetAmount, obstacle: Reason) =
@@ -191,18 +186,18 @@ strongroom_domain::define_reasons! {
     awaiting_confirmations(confirmed_height: u64) =
         "the transaction is in a block, and will be confirmed at height {confirmed_height}";
     failed_in_block(cause: Reason, fee: AssetAmount) =
-        "{cause}. It paid nothing, and cost a fee of {fee}. The funds are released once its block \
+        "{cause}. The recipient got nothing, and the fee was {fee}. The funds are released once its block \
          is finalized",
-        next "Wait until its state is `failed`, and then request it again. The new request gets a \
-         new fee estimate, or is refused with the cause if that persists";
+        next "Wait until its state is `failed`, and then request it again. If the cause persists, \
+         the new request is refused";
     failed_in_finalized_block(cause: Reason, fee: AssetAmount) =
-        "{cause}. It paid nothing, and cost a fee of {fee}. The funds have been released",
+        "{cause}. The recipient got nothing, and the fee was {fee}. The funds have been released",
         next "Request it again, unless that has already been done. This alert closes by itself";
     internal_transfer_failed_in_block(cause: Reason, fee: AssetAmount) =
         "{cause}. It moved nothing, and cost a fee of {fee}. The funds are released once its block \
          is finalized";
     awaiting_retry_after_failure(cause: Reason, fee: AssetAmount) =
-        "{cause}. It paid nothing, and cost a fee of {fee}. Another attempt follows once it has \
+        "{cause}. The recipient got nothing, and the fee was {fee}. Another attempt follows once it has \
          expired";
     awaiting_cpfp_child() =
         "the transaction is confirmed, but its CPFP child isn't yet";

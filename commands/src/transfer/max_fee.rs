@@ -136,7 +136,7 @@ fn blocked_raise(cause: Reason, max_fee: AssetAmount, refusal: Refusal) -> Optio
         .find_map(|reason| reason.param("rule"))
         .cloned();
     match rule {
-        Some(rule) => Some(reasons::max_fee_above_policy(cause, max_fee, refusal.reason, rule)),
+        Some(rule) => Some(reasons::max_fee_above_policy(cause, max_fee, rule)),
         None if LACKS_FUNDS.contains(&refusal.code) => {
             Some(reasons::max_fee_unfunded(cause, max_fee, refusal.reason))
         }

@@ -206,7 +206,6 @@ const ONLY_ELSEWHERE: &[&str] = &[
     "transfer.cancellation_approved",
     "transfer.canceled_on_chain",
     "transfer.attempts_expired",
-    "account.hold_raised",
     "transfer.batch_formed",
     "transfer.batched",
     "transfer.unbatched",

@@ -44,9 +44,13 @@ const DATA_GAS: u64 = 2_000;
 /// charges only the actual price, so the rest is headroom for rising prices.
 const OFFER_PERCENT: u128 = 200;
 
-/// The percentage by which a replacement must raise the L2 gas price. Otherwise nodes keep the
-/// earlier transaction.
+/// The percentage by which a replacement must raise the L2 gas price and the tip. Otherwise nodes
+/// keep the earlier transaction.
 const MIN_INCREASE_PERCENT: u128 = 10;
+
+/// The first tip is this fraction of the L2 gas price. Sequencers order by tip only when blocks are
+/// full, so a transaction gets one once it is left out or sped up.
+const FIRST_TIP_DIVISOR: u128 = 8;
 
 impl Planner for Starknet {
     fn plan(
@@ -68,6 +72,7 @@ impl Planner for Starknet {
                 .ok_or_else(|| bad("the account's nonce would overflow"))?,
             min_price: 0,
             escalated_price: 0,
+            tip: Tip::default(),
             max_fee: request.intent.max_fee,
         };
         let sender =
@@ -85,6 +90,8 @@ impl Planner for Starknet {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let is_rejected = tx_params.escalation().is_some_and(Escalation::is_rejection);
+        let raises_tip = tx_params.escalation() == Some(Escalation::Stalled)
+            || stuck.attempts.is_bump_requested();
         let tx_params: &StarknetTxParams = &tx_params.read()?;
         // Offers are multiples of this price, so the same one would be signed again and again.
         if is_rejected && tx_params.l2_gas == 0 {
@@ -100,6 +107,10 @@ impl Planner for Starknet {
         } else {
             (min_replacement_price(highest), 0)
         };
+        let offered = earlier.iter().map(|transaction| transaction.tip).fold(0, u64::max).into();
+        let min = if raises_tip || offered > 0 { min_replacement_price(offered) } else { 0 };
+        let raised = offered.saturating_mul(2).max(tx_params.l2_gas / FIRST_TIP_DIVISOR);
+        let tip = Tip { min, wanted: if raises_tip { raised.max(min) } else { min } };
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
         let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
         let nonce = earlier.first().map(|transaction| transaction.nonce);
@@ -109,6 +120,7 @@ impl Planner for Starknet {
             nonce: nonce.ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))?,
             min_price,
             escalated_price,
+            tip,
             max_fee: stuck.max_fee,
         };
         let pays = !stuck.cancels()?;
@@ -116,6 +128,10 @@ impl Planner for Starknet {
     }
 
     fn has_fee_market(&self) -> bool {
+        true
+    }
+
+    fn can_speed_up(&self, _: Network) -> bool {
         true
     }
 
@@ -152,11 +168,18 @@ const fn gas_limit(used: u64) -> u64 {
     ACCOUNT_GAS.saturating_add(used).saturating_add(used.div_ceil(4))
 }
 
-/// Returns the lowest L2 gas price that can replace a transaction at `price`, rounded up.
+/// Returns the lowest L2 gas price or tip that can replace a transaction at `price`, rounded up.
 fn min_replacement_price(price: u128) -> u128 {
     price
         .saturating_add(price.saturating_mul(MIN_INCREASE_PERCENT).div_ceil(100))
         .max(price.saturating_add(1))
+}
+
+/// The acceptable tips, in fri per unit of L2 gas.
+#[derive(Clone, Copy, Default)]
+struct Tip {
+    min: u128,
+    wanted: u128,
 }
 
 /// The inputs from which one transaction's resource bounds are computed.
@@ -170,6 +193,7 @@ struct FeeParams<'a> {
     min_price: u128,
     /// The L2 gas price to aim for after a rejection. Otherwise 0.
     escalated_price: u128,
+    tip: Tip,
     max_fee: Amount,
 }
 
@@ -183,10 +207,10 @@ impl FeeParams<'_> {
     }
 
     /// Computes the resource bounds at [`OFFER_PERCENT`] of the latest prices, raised to what a
-    /// replacement needs and capped by the max fee.
+    /// replacement needs and capped by the max fee, and the tip, which takes precedence over headroom.
     ///
     /// Fails if the max fee doesn't cover the current prices or the replacement's minimum.
-    fn bounds(&self, network: Network) -> Result<Bounds, PlanError> {
+    fn bounds_and_tip(&self, network: Network) -> Result<(Bounds, u64), PlanError> {
         let above_max_fee = |fee| PlanError::above_max_fee(network, fee, self.max_fee);
         let bounds_at = |percent| bounds(self.tx_params, self.gas, percent);
         let current_cost = self.current_cost();
@@ -194,14 +218,19 @@ impl FeeParams<'_> {
             |price: u128| price.saturating_mul(100).div_ceil(self.tx_params.l2_gas.max(1));
         let min_percent = percent_of_market(self.min_price).max(100);
         let needed_percent = percent_of_market(self.escalated_price).max(min_percent);
-        let scaled_max_fee = self.max_fee.units().saturating_mul(100);
-        let max_percent = scaled_max_fee.checked_div(current_cost.units()).unwrap_or(min_percent);
-        if max_percent < min_percent {
-            return Err(above_max_fee(Amount::new(
-                current_cost.units().saturating_mul(needed_percent).div_ceil(100),
-            )));
-        }
-        bounds_at(needed_percent.max(OFFER_PERCENT).min(max_percent))
+        let cost_at = |percent: u128| current_cost.units().saturating_mul(percent).div_ceil(100);
+        let tipped_gas = u128::from(self.gas).saturating_mul(if self.nonce == 1 { 2 } else { 1 });
+        let spare = self.max_fee.units().checked_sub(cost_at(min_percent));
+        let max_tip = spare.and_then(|spare| spare.checked_div(tipped_gas));
+        let Some(max_tip) = max_tip.filter(|max_tip| *max_tip >= self.tip.min) else {
+            let tips = self.tip.wanted.saturating_mul(tipped_gas);
+            return Err(above_max_fee(Amount::new(cost_at(needed_percent).saturating_add(tips))));
+        };
+        let tip = self.tip.wanted.min(max_tip);
+        let budget = self.max_fee.units().saturating_sub(tip.saturating_mul(tipped_gas));
+        let max_percent = budget.saturating_mul(100).checked_div(current_cost.units());
+        bounds_at(needed_percent.max(OFFER_PERCENT).min(max_percent.unwrap_or(min_percent)))
+            .zip(u64::try_from(tip).ok())
             .ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))
     }
 
@@ -211,9 +240,9 @@ impl FeeParams<'_> {
         sender: Sender<'_>,
         paid: Option<(&Intent, &Tokens)>,
     ) -> Result<PlannedTx, PlanError> {
-        let bounds = self.bounds(sender.network)?;
+        let (bounds, tip) = self.bounds_and_tip(sender.network)?;
         let account = account(sender).map_err(PlanError::build_failed)?;
-        let draft = Transaction { nonce: self.nonce, bounds, pays: None };
+        let draft = Transaction { nonce: self.nonce, bounds, tip, pays: None };
         let fee = draft.cost().ok_or_else(PlanError::out_of_range)?;
         let pays = paid.map(|(intent, tokens)| {
             let asset = intent.asset;

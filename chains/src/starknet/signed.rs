@@ -9,7 +9,7 @@ use super::{
     address::{Account, SALT},
     hash::{Word, halves, number},
     token,
-    transaction::{Bound, Bounds, Transaction},
+    transaction::{Bound, Transaction},
 };
 use crate::Payment;
 use serde_json::{Value, json};
@@ -58,7 +58,7 @@ pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
     let first = match signatures {
         [_] => None,
         [_, deployment_signature, instead_signature] => Some(AccountDeployment {
-            deployment: deployment(&account, &transaction.bounds, deployment_signature),
+            deployment: deployment(&account, &transaction, deployment_signature),
             instead: invocation(
                 &account.address,
                 &transaction.noop_at_nonce_zero(),
@@ -86,7 +86,7 @@ pub fn simulation_request(
     // More L2 gas than any payment uses. The price is 0, because a simulation is not charged.
     let bounds =
         [Bound::default(), Bound { max_amount: 1_000_000_000, price: 0 }, Bound::default()];
-    Some(invocation(&from, &Transaction { nonce, bounds, pays: Some(pays) }, None))
+    Some(invocation(&from, &Transaction { nonce, bounds, tip: 0, pays: Some(pays) }, None))
 }
 
 /// Builds the RPC object of an `INVOKE` transaction.
@@ -97,7 +97,7 @@ fn invocation(from: &Word, transaction: &Transaction, signature: Option<&Signatu
         "calldata": felts(&transaction.calls()),
         "account_deployment_data": [],
     });
-    with_common_fields(fields, &transaction.bounds, transaction.nonce, signature)
+    with_common_fields(fields, transaction, signature)
 }
 
 /// Returns what other software needs to deploy the account of a compressed public key: its class
@@ -111,24 +111,24 @@ pub fn deployment_data(network: Network, key: &[u8]) -> Option<Value> {
     }))
 }
 
-/// Builds the RPC object of a `DEPLOY_ACCOUNT` transaction.
-fn deployment(account: &Account, bounds: &Bounds, signature: &Signature) -> Value {
+/// Builds the RPC object of a `DEPLOY_ACCOUNT` transaction, with the fees of the `first` payment.
+fn deployment(account: &Account, first: &Transaction, signature: &Signature) -> Value {
     let fields = json!({
         "type": "DEPLOY_ACCOUNT",
         "class_hash": felt(&account.chain.class),
         "contract_address_salt": felt(&SALT),
         "constructor_calldata": felts(&account.constructor),
     });
-    with_common_fields(fields, bounds, 0, Some(signature))
+    with_common_fields(fields, &first.noop_at_nonce_zero(), Some(signature))
 }
 
 /// Adds the fields that all version 3 transactions share.
 fn with_common_fields(
     mut fields: Value,
-    bounds: &Bounds,
-    nonce: u64,
+    transaction: &Transaction,
     signature: Option<&Signature>,
 ) -> Value {
+    let Transaction { nonce, bounds, tip, .. } = transaction;
     let bound = |Bound { max_amount, price }: Bound| json!({ "max_amount": format!("{max_amount:#x}"), "max_price_per_unit": format!("{price:#x}") });
     let [l1, l2, data] = bounds.map(bound);
     let common = json!({
@@ -136,7 +136,7 @@ fn with_common_fields(
         "nonce": format!("{nonce:#x}"),
         "signature": felts(&signature.map(signature_words).unwrap_or_default()),
         "resource_bounds": { "l1_gas": l1, "l2_gas": l2, "l1_data_gas": data },
-        "tip": "0x0",
+        "tip": format!("{tip:#x}"),
         "paymaster_data": [],
         "nonce_data_availability_mode": "L1",
         "fee_data_availability_mode": "L1",

@@ -36,7 +36,7 @@ pub(crate) fn unsigned(
 ) -> Bytes {
     let at = |max_amount, price| Bound { max_amount, price };
     let bounds = [at(0, 50), at(20_000, 40), at(100, 1)];
-    let draft = Transaction { nonce: ledger_nonce + 1, bounds, pays: None };
+    let draft = Transaction { nonce: ledger_nonce + 1, bounds, tip: 0, pays: None };
     let pays = pays.map(|intent| {
         let amount = intent.amount_after_fee(draft.cost().unwrap()).unwrap();
         let payment = Payment { asset: intent.asset, to: intent.destination.clone(), amount };
@@ -90,7 +90,7 @@ fn expected_transactions(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transa
     let bounds = [at(0, 90_000_000_000_000), at(30_000_000, 6_000_000_000), at(2_000, 80_000_000)];
     let native = Some(TokenTransfer { token: strk, to, amount: Amount::new(60_000) });
     let token = Some(TokenTransfer { token: usdc, to, amount: Amount::new(250_000_000) });
-    let transaction = |nonce, pays| Transaction { nonce, bounds, pays };
+    let transaction = |nonce, pays| Transaction { nonce, bounds, tip: 1_000_000, pays };
     [transaction(8, native), transaction(8, token), transaction(8, None), transaction(1, native)]
 }
 
@@ -142,8 +142,12 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(deployment["constructor_calldata"], vectors.first.constructor);
     assert_eq!(instead["signature"], vectors.first.instead);
     assert_eq!((&instead["nonce"], &instead["calldata"]), (&json!("0x0"), &json!(["0x0"])));
+    for transaction in [&deployment, &instead, &sent.payment] {
+        assert_eq!(transaction["tip"], "0xf4240");
+    }
     // The deployment and the payment both count toward the max fee, and share ledger nonce 0.
     let later = Starknet.decode(&withdrawal.wallet_context(), &vectors.ours[0].unsigned).unwrap();
+    assert_eq!(later.cost.units(), 30_000_000 * 6_001_000_000 + 2_000 * 80_000_000, "with the tip");
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
     let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), 0);
@@ -210,7 +214,7 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
     let [token, to] =
         [usdc, payee].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
     let pays = Some(TokenTransfer { token, to, amount: Amount::new(60_000) });
-    let transaction = Transaction { nonce: 8, bounds: [Bound::default(); 3], pays };
+    let transaction = Transaction { nonce: 8, bounds: [Bound::default(); 3], tip: 0, pays };
     transaction.encode(&account(withdrawal.wallet_context().sender()).unwrap()).into()
 }
 

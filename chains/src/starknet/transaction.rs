@@ -37,6 +37,8 @@ pub(super) struct Transaction {
     /// 0.
     pub(super) nonce: u64,
     pub(super) bounds: Bounds,
+    /// The priority fee, in fri per unit of L2 gas. It is charged on top of the bound's price.
+    pub(super) tip: u64,
     /// The payment, or `None` for a cancellation, which makes no call.
     pub(super) pays: Option<TokenTransfer>,
 }
@@ -64,12 +66,6 @@ impl Bound {
     }
 }
 
-/// Returns the fee fields of the transaction hash: the tip (always 0) and the resource bounds.
-fn fees(bounds: &Bounds) -> Vec<Word> {
-    let bounds = bounds.iter().zip(RESOURCES).map(|(bound, name)| bound.encode(name));
-    [ZERO].into_iter().chain(bounds).collect()
-}
-
 impl Transaction {
     /// Parses a transaction of `account`. Rejects any bytes that [`Self::encode`] would not
     /// produce.
@@ -85,7 +81,7 @@ impl Transaction {
     /// re-encoding.
     fn read(words: &[Word]) -> Option<Self> {
         // The fields are in the order that `encode` writes them.
-        let [_, _, _, _, l1, l2, data, _, nonce, _, calls @ ..] = words else { return None };
+        let [_, _, _, tip, l1, l2, data, _, nonce, _, calls @ ..] = words else { return None };
         let pays = match calls {
             [_] => None,
             [_, token, _, _, to, amount, _] if is_address(token) && is_address(to) => {
@@ -95,7 +91,14 @@ impl Transaction {
         };
         let nonce = u64::from_be_bytes(*nonce.last_chunk()?);
         let bounds = [Bound::read(l1)?, Bound::read(l2)?, Bound::read(data)?];
-        (nonce > 0).then_some(Self { nonce, bounds, pays })
+        let tip = u64::from_be_bytes(*tip.last_chunk()?);
+        (nonce > 0).then_some(Self { nonce, bounds, tip, pays })
+    }
+
+    /// Returns the fee fields of the transaction hash: the tip and the resource bounds.
+    fn fee_fields(&self) -> Vec<Word> {
+        let bounds = self.bounds.iter().zip(RESOURCES).map(|(bound, name)| bound.encode(name));
+        [number(self.tip.into())].into_iter().chain(bounds).collect()
     }
 
     /// Encodes the fields that the transaction hash covers, in the same order. Omits the paymaster
@@ -103,8 +106,7 @@ impl Transaction {
     pub(super) fn encode(&self, account: &Account) -> Vec<u8> {
         let begin = [word(b"invoke"), number(VERSION), account.address];
         let end = [account.chain.id, number(self.nonce.into()), ZERO];
-        let words: Vec<Word> =
-            [begin.as_slice(), &fees(&self.bounds), &end, &self.calls()].concat();
+        let words: Vec<Word> = [begin.as_slice(), &self.fee_fields(), &end, &self.calls()].concat();
         words.concat()
     }
 
@@ -122,7 +124,7 @@ impl Transaction {
     pub(super) fn hash(&self, account: &Account) -> Word {
         // `account_deployment_data` is empty, because a separate transaction deploys the account.
         let more = [poseidon(&[]), poseidon(&self.calls())];
-        hash(account, &self.bounds, b"invoke", self.nonce, &more)
+        hash(account, &self.fee_fields(), b"invoke", self.nonce, &more)
     }
 
     /// Returns the nonce as the ledger counts it, from 0 for the first payment.
@@ -143,7 +145,7 @@ impl Transaction {
     /// Returns a transaction that consumes nonce 0 and makes no call. Deployment is permissionless,
     /// so this is needed if a third party has deployed the account first.
     pub(super) const fn noop_at_nonce_zero(&self) -> Self {
-        Self { nonce: 0, bounds: self.bounds, pays: None }
+        Self { nonce: 0, pays: None, ..*self }
     }
 
     /// Returns the hashes that the account's key must sign, starting with this transaction's own.
@@ -154,7 +156,7 @@ impl Transaction {
         let mut messages = vec![self.hash(account)];
         if self.is_first() {
             let more = [poseidon(&account.constructor), account.chain.class, SALT];
-            messages.push(hash(account, &self.bounds, b"deploy_account", 0, &more));
+            messages.push(hash(account, &self.fee_fields(), b"deploy_account", 0, &more));
             messages.push(self.noop_at_nonce_zero().hash(account));
         }
         messages
@@ -163,7 +165,9 @@ impl Transaction {
     /// Returns the maximum fee in fri, including the deployment for a first payment, or `None` on
     /// overflow.
     pub(super) fn cost(&self) -> Option<Amount> {
-        cost(&self.bounds, self.is_first())
+        let [l1_gas, l2_gas, data_gas] = self.bounds;
+        let with_tip = Bound { price: l2_gas.price.checked_add(self.tip.into())?, ..l2_gas };
+        cost(&[l1_gas, with_tip, data_gas], self.is_first())
     }
 }
 
@@ -182,12 +186,12 @@ pub(super) fn cost(bounds: &Bounds, is_first: bool) -> Option<Amount> {
 }
 
 /// Computes a version 3 transaction hash. `more` holds the fields that are specific to `kind`.
-fn hash(account: &Account, bounds: &Bounds, kind: &[u8], nonce: u64, more: &[Word]) -> Word {
+fn hash(account: &Account, fee_fields: &[Word], kind: &[u8], nonce: u64, more: &[Word]) -> Word {
     let fields = [
         word(kind),
         number(VERSION),
         account.address,
-        poseidon(&fees(bounds)),
+        poseidon(fee_fields),
         // The paymaster data is empty, because the account pays its own fee.
         poseidon(&[]),
         account.chain.id,

@@ -18,7 +18,7 @@ const strk = getChecksumAddress('0x4718f5a0fc34cc1af16a1cdee98ffb20c31f5cd61d6ab
 const usdc = getChecksumAddress('0x33068f6539f8e6e6b131e6b2b814e6c34a5224bc66947c47dab9dfee93b35fb');
 
 const usual = {
-  walletAddress: own, chainId: constants.StarknetChainId.SN_MAIN, cairoVersion: '1', version: '0x3', nonce: 8n, tip: 0n,
+  walletAddress: own, chainId: constants.StarknetChainId.SN_MAIN, cairoVersion: '1', version: '0x3', nonce: 8n, tip: 1_000_000n,
   resourceBounds: {
     l1_gas: { max_amount: 0n, max_price_per_unit: 90_000_000_000_000n },
     l2_gas: { max_amount: 30_000_000n, max_price_per_unit: 6_000_000_000n },
@@ -84,7 +84,7 @@ console.log(JSON.stringify({
     await vector('an amount above 2^128', [transfer(strk, 1n << 128n)]),
     await vector('a paymaster', [transfer(strk, 60000)], { paymasterData: ['0x1'] }),
     await vector('a deployment with it', [transfer(strk, 60000)], { accountDeploymentData: ['0x1'] }),
-    await vector('a tip', [transfer(strk, 60000)], { tip: 1n }),
+    await vector('a tip above 2^64', [transfer(strk, 60000)], { tip: 1n << 64n }),
     await vector('data published elsewhere', [transfer(strk, 60000)], { feeDataAvailabilityMode: 'L2' }),
     await vector('another network', [transfer(strk, 60000)], { chainId: constants.StarknetChainId.SN_SEPOLIA }),
     await vector('another account', [transfer(strk, 60000)], { walletAddress: payee }),

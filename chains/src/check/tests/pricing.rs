@@ -231,3 +231,21 @@ fn a_solana_payment_that_is_left_out_keeps_offering_more() {
         fee = higher;
     }
 }
+
+#[test]
+fn a_starknet_payment_that_is_left_out_tips_more_until_its_budget_is_used() {
+    let network = Network::STARKNET;
+    let budget = Amount::new(Priced::signed(network, Tier::Hot, AMPLE).1.units() * 20);
+    let (mut priced, mut fee) = Priced::signed(network, Tier::Hot, budget);
+    let mut tips = Vec::new();
+    while let Ok(planned) = priced.replacement(None, STALLED, budget, CALM) {
+        // The tip is the fourth word.
+        tips.push(u64::from_be_bytes(planned.unsigned.as_slice()[120..128].try_into().unwrap()));
+        fee = priced.sign(planned);
+        assert!(fee <= budget && tips.len() < 15, "{tips:?}");
+    }
+    assert_eq!(tips[..3], [25, 50, 100]);
+    assert!(fee.units() * 11 > budget.units() * 10, "another replacement would fit");
+    let plan = |max_fee, level| priced.replacement(None, STALLED, max_fee, level);
+    priced.assert_suggestions_suffice(budget, CALM, None, plan);
+}

@@ -7,6 +7,10 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, Attempts, ReturnPurpose},
 };
 
+/// Where nodes reject replacements, a CPFP child can't be bumped. So it raises its parent's fee rate
+/// at least this many times, as far as the max fee allows.
+const ONLY_CHILD_FACTOR: u64 = 10;
+
 /// Prices the next attempt of `stuck`, and has `build` create its transaction.
 pub(super) fn plan_bump(
     chain: &'static Chain,
@@ -18,7 +22,12 @@ pub(super) fn plan_bump(
     let escalation = tx_params.escalation();
     let rate = target_rate(chain, stuck, SatPerKvb(per_kvb.max(floor_per_kvb)), escalation);
     let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
-    let planned = build(bump);
+    let parent = parent(stuck.attempts, stuck.returns);
+    let only_child_rate = parent
+        .filter(|_| !chain.rbf)
+        .and_then(|parent| fee_rate(chain, &parent.unsigned))
+        .map(|paid| rate.max(SatPerKvb(paid.0.saturating_mul(ONLY_CHILD_FACTOR))));
+    let planned = build(FeeBump { rate: only_child_rate.unwrap_or(rate), ..bump });
     if !matches!(planned, Err(PlanError::AboveMaxFee(_))) {
         return planned;
     }
@@ -32,7 +41,7 @@ pub(super) fn plan_bump(
     }
     // If this fails too, a higher max fee won't help.
     let unlimited = build(FeeBump { max_fee: Amount::new(u128::MAX), ..bump })?;
-    let parent_fee = parent(stuck.attempts, stuck.returns).map_or(Amount::ZERO, |paid| paid.fee);
+    let parent_fee = parent.map_or(Amount::ZERO, |paid| paid.fee);
     let needed = unlimited.fee.saturating_add(parent_fee);
     Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee))
 }

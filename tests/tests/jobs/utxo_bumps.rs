@@ -148,7 +148,7 @@ impl Withdrawal {
     /// Raises the market fee, and waits until the mempool has accepted `attempt`.
     async fn bump_to(&self, attempt: u32) {
         self.mempool().rejection = None;
-        self.mempool().market = json!(0.002);
+        self.mempool().market = json!(0.003);
         self.await_pending(attempt).await;
     }
 
@@ -161,6 +161,19 @@ impl Withdrawal {
             (payment.confirmed.attempt, payment.confirmed.cpfp)
         })
     }
+}
+
+#[test]
+fn a_litecoin_child_outlasts_a_further_rise_in_fees() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        withdrawal.mempool().market = json!(0.0009);
+        let (handle, later) = (withdrawal.worker.handle(), clock().plus_seconds(120));
+        until(&"two minutes", &handle, || clock() > later).await;
+        assert!(handle.alerts().is_empty(), "{:?}", handle.all_waiting());
+        withdrawal.mempool().mine_oldest();
+        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+    });
 }
 
 #[test]

@@ -18,6 +18,7 @@ use crate::{
 };
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
 use rejected::{ALERT_DELAY, Rejected};
+use reverts::Reverts;
 use simulations::Simulations;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, PlanError, TxParams, key_address, planner};
@@ -35,6 +36,7 @@ use top_up::UnfundedSweep;
 mod choice;
 mod fan_out;
 mod rejected;
+mod reverts;
 mod shortage;
 mod simulations;
 #[cfg(test)]
@@ -54,6 +56,7 @@ pub(crate) use shortage::{needs_native_asset, too_expensive};
 /// | funds that are worth moving at current fees | `RequestInternalTransfer`, which the `transfers` job executes |
 /// | a token at a deposit address that lacks gas | `RequestInternalTransfer`: a gas top-up |
 /// | a token whose contract would reject the transfer | move on to other funds, and simulate again with a backoff |
+/// | a token whose last two transfers failed on chain | alert, move on to other funds, and retry in an hour |
 /// | a hot wallet with most of its value in one UTXO | `RequestInternalTransfer` of that UTXO: a fan-out |
 /// | a wallet above its max balance | `RequestInternalTransfer` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
@@ -76,6 +79,7 @@ pub struct InternalTransferScratch {
     /// The UTXO and time of the last fan-out, so that one which fails isn't repeated at once.
     fan_out: Option<(OutPoint, Timestamp)>,
     rejected: Rejected,
+    reverts: Reverts,
 }
 
 impl Job for InternalTransfers {
@@ -115,7 +119,16 @@ impl Job for InternalTransfers {
         wallet: &WalletId,
         scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
-        scratch.rejected.prune(self.bus.now());
+        let now = self.bus.now();
+        scratch.rejected.prune(now);
+        self.bus.read(|state| {
+            for (asset, at) in scratch.reverts.take_repeated(state) {
+                let address = address_text(active_wallet(state, *wallet)?, at);
+                let reason = reasons::token_transfer_keeps_failing(asset, &address);
+                scratch.rejected.suspend(asset, at, reason, now);
+            }
+            Ok::<_, Refusal>(())
+        })?;
         let next = self.advance(*wallet, None, scratch).await?;
         Ok(scratch.rejected.explain(next, self.bus.now()))
     }
@@ -192,6 +205,7 @@ impl InternalTransfers {
                 return Ok(Next::Continue);
             }
             scratch.rejected.clear(intent.asset, internal.from);
+            scratch.reverts.watch(requested);
             let request = TransferRequest::from(requested);
             if request.is_fan_out() {
                 fan_out = internal.utxos.first().cloned();

@@ -34,6 +34,8 @@ struct Rejection {
     reason: Reason,
     /// When the transfer is simulated again.
     until: Timestamp,
+    /// Whether it has failed in a block, which no lagging node can explain.
+    is_on_chain: bool,
 }
 
 /// Consecutive rejections of one transfer.
@@ -54,7 +56,20 @@ impl Rejected {
         let streak = self.streaks.entry((asset, at)).or_insert(new);
         streak.last = now;
         streak.delay = streak.delay.saturating_mul(2).max(shortest).min(longest);
-        addresses.insert(at, Rejection { reason, until: after(now, streak.delay) });
+        let until = after(now, streak.delay);
+        addresses.insert(at, Rejection { reason, until, is_on_chain: false });
+    }
+
+    /// Skips a transfer that keeps failing on chain, with an immediate alert.
+    pub(super) fn suspend(
+        &mut self,
+        asset: Asset,
+        at: AddressPath,
+        reason: Reason,
+        now: Timestamp,
+    ) {
+        let rejection = Rejection { reason, until: after(now, RETRY_INTERVAL), is_on_chain: true };
+        self.active.entry(asset).or_default().insert(at, rejection);
     }
 
     /// Ends a streak, because the transfer's simulation has succeeded.
@@ -112,7 +127,8 @@ impl Rejected {
             }
         };
         let is_lasting =
-            self.streaks.values().any(|streak| streak.last >= after(streak.first, ALERT_DELAY));
+            self.streaks.values().any(|streak| streak.last >= after(streak.first, ALERT_DELAY))
+                || self.active.values().flat_map(BTreeMap::values).any(|each| each.is_on_chain);
         Next::Wait(if is_lasting { wait.alert(Role::Officer) } else { wait })
     }
 }

@@ -29,6 +29,9 @@ strongroom_domain::define_reasons! {
          wallet has {wallet_balance}, which must also cover the call's max fee";
     token_transfer_rejected(asset: Asset, address: &str) =
         "{asset} can't leave address {address}";
+    token_transfer_keeps_failing(asset: Asset, address: &str) =
+        "transfers of {asset} from address {address} pass their simulation, but keep failing on \
+         chain. The next attempt is in an hour";
     internal_transfer_refused(cause: Reason) =
         "an internal transfer was refused: {cause}",
         next "Fix the cause, which may need a proposal";

@@ -1,14 +1,16 @@
 //! The internal transfer scenario. A deposit address holds a token, which the wallet sweeps to its
 //! omnibus address without approval. It must first send a gas top-up to pay for the sweep.
 
-use super::Scenario;
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
 use super::nodes::{ETHEREUM, EvmNode, rpc_response};
 use super::transfers::{Node, pay};
+use super::{Scenario, clock, simulate, until};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use strongroom_chains::ethereum;
 use strongroom_commands::Bus;
 use strongroom_commands::worker::Worker;
@@ -193,4 +195,41 @@ impl Scenario for FeeSpike {
         // The client isn't credited with either top-up.
         log.assert_counts(&[("transfer.max_fee_raised", 1), ("deposit.seen", 2)]).await;
     }
+}
+
+#[test]
+fn a_sweep_that_keeps_reverting_alerts_and_is_retried_an_hour_later() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let mut sweep = Sweep::prepare(&log).await;
+        let bus = &sweep.cluster.bus;
+        bus.change_policy(|policy| policy.finalized_after = [(ETHEREUM, 1)].into()).await;
+        let chain = Arc::clone(&sweep.chain);
+        let reverted = Mutex::new(BTreeSet::new());
+        sweep.node = Node::start(&log, move |request| {
+            let mut response = chain.respond(request);
+            let Some(receipt) = response.get_mut("result") else { return response };
+            let mut reverted = reverted.lock().unwrap();
+            let id = receipt["transactionHash"].to_string();
+            if !receipt["logs"][0].is_null() && (reverted.len() < 2 || reverted.contains(&id)) {
+                reverted.insert(id);
+                (receipt["status"], receipt["logs"]) = (json!("0x0"), json!([]));
+            }
+            response
+        })
+        .await;
+        let log = log.reopen();
+        let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+        let mut worker = Worker::new(&bus);
+        sweep.start(&bus, &mut worker);
+        let handle = worker.handle();
+        let has_alert = || {
+            let mut alerts = handle.alerts().into_values();
+            alerts.any(|alert| alert.reason.code() == "token_transfers_would_fail")
+        };
+        until(&"the alert", &handle, has_alert).await;
+        log.assert_counts(&[("transfer.failed", 2)]).await;
+        tokio::time::advance(Duration::from_hours(1)).await;
+        until(&"the sweep", &handle, || sweep.is_complete(&bus) && !has_alert()).await;
+    });
 }

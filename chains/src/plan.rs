@@ -494,8 +494,7 @@ pub(crate) fn check_nonce_headroom(
         return Ok(());
     }
     let native = request.intent.network().native_asset();
-    let reason =
-        reasons::plan_max_fee_lacks_headroom(native.amount(max_fee), native.amount(needed));
+    let reason = reasons::plan_max_fee_lacks_headroom(native.amount(max_fee));
     Err(PlanError::AboveMaxFee(FeeShortfall { cause: reason, needed }))
 }
 

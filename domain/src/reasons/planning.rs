@@ -7,9 +7,9 @@ crate::define_reasons! {
     // Fees.
     plan_above_max_fee(fee: AssetAmount, max_fee: AssetAmount) =
         "the network fee would be {fee}, but the max fee allows only {max_fee}";
-    plan_max_fee_lacks_headroom(max_fee: AssetAmount, needed: AssetAmount) =
-        "the max fee of {max_fee} must be at least {needed} to cover twice the current base fee \
-         plus the priority fee, because a stuck transaction would block the wallet's later nonces";
+    plan_max_fee_lacks_headroom(max_fee: AssetAmount) =
+        "the max fee of {max_fee} doesn't cover twice the current base fee plus the priority fee, \
+         and a stuck transaction would block the wallet's later nonces";
     plan_energy_above_max_fee(energy: AssetAmount, bandwidth: AssetAmount, max_fee: AssetAmount) =
         "the token contract needs {energy} of energy, plus up to {bandwidth} for bandwidth, but \
          the max fee is {max_fee} and must also cover rented energy";

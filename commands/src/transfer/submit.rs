@@ -125,7 +125,10 @@ impl Transfers {
         if rejection.reason == RejectionReason::Undeliverable {
             let reason =
                 reasons::own_node_payment_undeliverable().with_diagnostic(&rejection.message);
-            return Ok(self.alert(reason, Role::Initiator));
+            // Routes come and go, so the payment is retried before anyone is alerted.
+            let retry = self.settings.look_every;
+            let wait = self.wait(retry, reason).alert(Role::Initiator);
+            return Ok(Next::Wait(wait.delayed(retry.saturating_mul(2))));
         }
         let name = rejection_name(rejection.reason);
         let reason = if attempts.request.is_sweep() {

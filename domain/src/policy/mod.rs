@@ -86,7 +86,7 @@ pub struct Policy {
     /// Per-network overrides of the finality depth, in blocks. See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized_after: BTreeMap<Network, u32>,
-    /// The admitted tokens. A token is never removed, because earlier log entries refer to it.
+    /// The admitted tokens. One that the ledger uses is never removed, because log entries refer to it.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
     /// The account that pays for internal transfers on each network, and its spending limits.

@@ -53,8 +53,8 @@ mod funding;
 mod hash;
 mod inspection;
 mod issuer_freeze;
-
 pub mod lightning;
+mod losing_attempts;
 mod moved;
 mod pool;
 mod port;
@@ -83,6 +83,7 @@ pub use ethereum::EthereumNode;
 pub use inspection::TokenInspection;
 pub use issuer_freeze::FreezeQuery;
 pub use lightning::LightningNode;
+pub use losing_attempts::{LosingAttempts, LosingOutcome};
 pub use pool::NodePool;
 pub use port::{
     BroadcastOutcome, BroadcastRejection, ChainNode, ExecutionFailure, Inclusion, IncomingPayment,

@@ -4,7 +4,9 @@
 //! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
 //! is one token ID of an ERC-721 or ERC-1155 collection.
 
-use crate::{AttemptQuery, FoundTransaction, FreezeQuery, NodeError, TokenInspection};
+use crate::{
+    AttemptQuery, FoundTransaction, FreezeQuery, LosingOutcome, NodeError, TokenInspection,
+};
 use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
@@ -211,6 +213,12 @@ pub trait ChainNode: Any + Send + Sync {
     /// This only explains a failure. [`Self::status`] alone determines the outcome.
     fn failure<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// Returns what an attempt cost that didn't take effect. Only Solana charges for a transaction
+    /// that [`Self::status`] reports in no block.
+    fn losing_outcome<'a>(&'a self, _signed: &'a SignedTx) -> NodeFuture<'a, LosingOutcome> {
+        Box::pin(async { Ok(LosingOutcome::Excluded) })
     }
 
     /// Creates a payment request (a Lightning invoice) for paying `amount` to one of our addresses.

@@ -199,6 +199,9 @@ strongroom_domain::define_reasons! {
     awaiting_retry_after_failure(cause: Reason, fee: AssetAmount) =
         "{cause}. The recipient got nothing, and the fee was {fee}. Another attempt follows once it has \
          expired";
+    awaiting_losing_attempts() =
+        "the transaction is confirmed, but another attempt can still cost a fee until it expires, \
+         in about a minute";
     awaiting_cpfp_child() =
         "the transaction is confirmed, but its CPFP child isn't yet";
     cpfp_child_rejected() =

@@ -19,7 +19,7 @@ pub(super) use locate::brief_status;
 
 use self::locate::{Lookup, Tracking};
 use super::{
-    Transfers,
+    SHORT_WAIT, Transfers,
     cpfp::PendingChild,
     escalate::Stall,
     failure::FailureCache,
@@ -37,7 +37,7 @@ use strongroom_domain::{
     wallet::Utxo,
 };
 use strongroom_rpc::{
-    BroadcastRejection, ChainNode, Inclusion, RejectionReason, TransactionStatus,
+    BroadcastRejection, ChainNode, Inclusion, LosingAttempts, RejectionReason, TransactionStatus,
 };
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -383,7 +383,13 @@ impl ChainLook<'_> {
                     return Ok(OnChain::ChildPending(pending));
                 }
                 let transaction = self.transaction(attempt, watching);
-                let outcome = ConfirmedAttempt { attempt, transaction, block };
+                let losers = LosingAttempts::new(self.attempts, &transaction.signed.id);
+                let mut outcome = ConfirmedAttempt { attempt, transaction, block };
+                let Some(fee) = losers.total_fee(self.node, outcome.cost()).await? else {
+                    let wait = self.transfers.wait(SHORT_WAIT, reasons::awaiting_losing_attempts());
+                    return Ok(OnChain::Over(Next::Wait(wait)));
+                };
+                outcome.block.cost = Some(fee);
                 self.record_outcome(&outcome, watching).await.map(OnChain::Over)
             }
             Finality::InBlock { confirmed_height: height } => {

@@ -443,8 +443,7 @@ impl Attempts {
             return ErrorCode::AttemptState.refuse(reasons::confirmed_cpfp_mismatch());
         }
         let cpfp_fee = cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee);
-        let authorized_fee = payment.authorized.fee.checked_add(cpfp_fee).unwrap_or_default();
-        let max_cost = self.request.intent.network().highest_cost(authorized_fee);
+        let max_cost = self.max_cost(payment).saturating_add(cpfp_fee);
         if confirmed.fee > max_cost {
             let fee_asset = self.request.intent.network().native_asset();
             return ErrorCode::MaxFee.refuse(reasons::confirmed_fee_too_high(
@@ -453,6 +452,16 @@ impl Attempts {
             ));
         }
         Ok(vec![confirmed.into()])
+    }
+
+    /// Returns the most that the transfer can have cost if `winner` ended it, without a CPFP child.
+    fn max_cost(&self, winner: &SignedAttempt) -> Amount {
+        let network = self.request.intent.network();
+        if !network.funds().retries_after_failure() {
+            return network.highest_cost(winner.authorized.fee);
+        }
+        let fees = self.complete.values().map(|signed| signed.authorized.fee);
+        fees.fold(Amount::ZERO, Amount::saturating_add).min(self.request.fee_limit())
     }
 
     fn has_cpfp(&self, attempt: u32) -> bool {
@@ -470,7 +479,7 @@ impl Attempts {
                 .refuse(reasons::attempt_not_cancellation(canceled_on_chain.attempt));
         }
         check_transaction(signed, &canceled_on_chain.transaction)?;
-        let max_cost = self.request.intent.network().highest_cost(signed.authorized.fee);
+        let max_cost = self.max_cost(signed);
         if canceled_on_chain.fee > max_cost {
             let fee_asset = self.request.intent.network().native_asset();
             return ErrorCode::MaxFee.refuse(reasons::confirmed_fee_too_high(

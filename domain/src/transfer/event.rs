@@ -233,7 +233,7 @@ events! {
         pub block: BlockRef,
         /// The amount that the destination received.
         pub paid: Amount,
-        /// The network fee, including that of the CPFP child.
+        /// The network fee, including those of the CPFP child and of attempts that failed in a block.
         pub fee: Amount,
     }
 
@@ -255,7 +255,7 @@ events! {
         pub transaction: Txid,
         /// The block that contains it.
         pub block: BlockRef,
-        /// The network fee of the cancellation.
+        /// The network fee of the cancellation, and of attempts that failed in a block.
         pub fee: Amount,
     }
 

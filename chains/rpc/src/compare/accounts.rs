@@ -8,8 +8,12 @@ use super::{
     AddressSelection, COPY_BATCH, FundsLocation, ScanBreadth, ScanResult, Surplus, active_wallet,
     add,
 };
-use crate::{ChainNode, NftCandidates, NodeError, OnChainBalance, ReadState, TransactionStatus};
+use crate::{
+    ChainNode, LosingOutcome, NftCandidates, NodeError, OnChainBalance, ReadState,
+    TransactionStatus,
+};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use strongroom_chains::SignedTx;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Network, State, TransferId, WalletId,
     deposit::BalanceKey,
@@ -270,13 +274,19 @@ impl UnbookedTransfer {
         let by_txid: BTreeMap<_, _> =
             attempts.map(|attempt| (&attempt.signed.transaction, attempt)).collect();
         for (txid, attempt) in by_txid {
-            let TransactionStatus::InBlock(block) = node.status(txid, height).await? else {
-                continue;
-            };
-            let has_paid = block.succeeded && attempt.returns.is_none();
+            let (height, fee, has_paid) =
+                if let TransactionStatus::InBlock(block) = node.status(txid, height).await? {
+                    let fee = block.cost.unwrap_or(attempt.authorized.fee);
+                    (block.at.height, fee, block.succeeded && attempt.returns.is_none())
+                } else {
+                    let signed = SignedTx { raw: attempt.signed.raw.clone(), id: txid.clone() };
+                    match node.losing_outcome(&signed).await? {
+                        LosingOutcome::Charged { height, fee } => (height, fee, false),
+                        LosingOutcome::Pending | LosingOutcome::Excluded => continue,
+                    }
+                };
             let paid = intent.amount_after_fee(attempt.authorized.fee).ok().filter(|_| has_paid);
             let paid = paid.unwrap_or_default();
-            let fee = block.cost.unwrap_or(attempt.authorized.fee);
             for (asset, amount) in intent.leaves(paid, fee).unwrap_or_default() {
                 let key = BalanceKey {
                     wallet: intent.wallet,
@@ -284,11 +294,11 @@ impl UnbookedTransfer {
                     asset,
                 };
                 if let Some(sides) = balances.get_mut(&key) {
-                    sides.outflows.push((block.at.height, amount));
+                    sides.outflows.push((height, amount));
                 }
             }
             if let Some(sides) = self.receiver.and_then(|key| balances.get_mut(&key)) {
-                sides.inflows.push((block.at.height, paid));
+                sides.inflows.push((height, paid));
             }
         }
         Ok(())

@@ -1,9 +1,10 @@
-//! Explains why one of our Solana transactions failed, as soon as a confirmed block has it.
+//! Finds out why one of our Solana transactions failed, and what that cost.
 
 use super::{ANY_VERSION, SolanaNode};
-use crate::{ExecutionFailure, NodeError, transport::shorten};
+use crate::{ExecutionFailure, LosingOutcome, NodeError, transport::shorten};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use strongroom_chains::SignedTx;
 use strongroom_domain::{Amount, Reason, Txid, reasons};
 
 #[derive(Deserialize)]
@@ -35,6 +36,23 @@ impl Meta {
 }
 
 impl SolanaNode {
+    /// See [`ChainNode::losing_outcome`](crate::ChainNode::losing_outcome).
+    pub(super) async fn find_lost_fee(
+        &self,
+        signed: &SignedTx,
+    ) -> Result<LosingOutcome, NodeError> {
+        // In this order, so that no block can include it between the two responses.
+        let has_expired = self.has_expired(signed).await == Some(true);
+        let Some(status) = self.signature_status(&signed.id).await? else {
+            return Ok(if has_expired { LosingOutcome::Excluded } else { LosingOutcome::Pending });
+        };
+        if status.err.is_null() || status.confirmation_status.as_deref() != Some("finalized") {
+            return Ok(LosingOutcome::Pending);
+        }
+        let (_, meta) = self.finalized_transaction(&signed.id).await?;
+        Ok(LosingOutcome::Charged { height: status.slot, fee: Amount::new(meta.fee.into()) })
+    }
+
     /// See [`ChainNode::failure`](crate::ChainNode::failure).
     pub(super) async fn explain_failure(
         &self,

@@ -15,8 +15,8 @@ mod receipt;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TokenInspection, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, LosingOutcome, NodeError,
+    ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -162,13 +162,17 @@ impl SolanaNode {
         Ok(SolanaTxParams { blockhash, unit_price, rent })
     }
 
-    /// See [`ChainNode::status`]. A failed transaction has no effect besides its fee, so it is
-    /// reported as unknown, and another attempt follows.
-    async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
+    async fn signature_status(&self, id: &Txid) -> Result<Option<SignatureStatus>, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
             self.rpc.request("getSignatureStatuses", request).await?;
-        let status = status.value.into_iter().next().flatten();
+        Ok(status.value.into_iter().next().flatten())
+    }
+
+    /// See [`ChainNode::status`]. A failed transaction has no effect besides its fee, so it is
+    /// reported as unknown, and another attempt follows.
+    async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
+        let status = self.signature_status(id).await?;
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
         };
@@ -286,6 +290,10 @@ impl ChainNode for SolanaNode {
 
     fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
         Box::pin(self.explain_failure(id))
+    }
+
+    fn losing_outcome<'a>(&'a self, signed: &'a SignedTx) -> NodeFuture<'a, LosingOutcome> {
+        Box::pin(self.find_lost_fee(signed))
     }
 
     fn on_chain_balances<'a>(

@@ -119,7 +119,7 @@ impl SolanaNode {
 
     /// Returns whether the transaction's blockhash has expired, or `None` if the lookup fails.
     /// Prefers the cached height, because a lagging node also reports a new blockhash as invalid.
-    async fn has_expired(&self, signed: &SignedTx) -> Option<bool> {
+    pub(super) async fn has_expired(&self, signed: &SignedTx) -> Option<bool> {
         let blockhash = blockhash(signed.raw.as_slice())?;
         let last = {
             let blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);

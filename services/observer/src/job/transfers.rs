@@ -16,7 +16,7 @@ use strongroom_domain::{
     transfer::{Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::ConflictKey,
 };
-use strongroom_rpc::{Inclusion, TransactionStatus};
+use strongroom_rpc::{Inclusion, LosingAttempts, TransactionStatus};
 use strongroom_worker::{Next, StateReason, StepError};
 
 /// The number of poll intervals between checks of an open transfer.
@@ -42,6 +42,7 @@ struct ClaimedPayment {
     bookable_fee: Amount,
     /// The CPFP child whose fee is a part of the reported one.
     child: Option<Txid>,
+    losers: LosingAttempts,
     /// The confirmations that the policy requires.
     confirmations: u32,
     content: Digest,
@@ -59,6 +60,7 @@ struct ExpiringTransfer {
 pub(super) struct ClaimedOutcome {
     outcome: TransferOutcome,
     mined: SignedAttempt,
+    losers: LosingAttempts,
     /// The confirmations that no reorg is expected to undo.
     finalized_after: u32,
     /// Whether nothing but its expiry excludes a transaction.
@@ -133,6 +135,7 @@ impl<L: ObservedLog> Observer<L> {
             signed_fee,
             bookable_fee,
             child,
+            losers,
             confirmations,
             ..
         }) = unchecked
@@ -141,7 +144,7 @@ impl<L: ObservedLog> Observer<L> {
         };
         let Some(chain) = self.chains.get(network) else { return Ok(None) };
         let Confirmed { transaction, block, fee, .. } = confirmed;
-        let mut status = chain.node().status(transaction, block.height).await?;
+        let mut status = status_with_total_fee(chain, transaction, block, losers).await?;
         if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
             *cost = (*cost).min(*bookable_fee);
         }
@@ -203,6 +206,7 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
             .fee
             .saturating_add(child_fee),
         bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(payment.confirmed.fee),
+        losers: LosingAttempts::new(&payment.attempts, &payment.confirmed.transaction),
         child: child.map(|child| child.signed.transaction.clone()),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, AttestedFact::Paid(id))?,
@@ -245,6 +249,22 @@ impl RevertedPayments {
     }
 }
 
+/// Looks up the transaction that ended a transfer, and adds the fees of the `losers` to its cost.
+async fn status_with_total_fee(
+    chain: &Chain,
+    transaction: &Txid,
+    block: &BlockRef,
+    losers: &LosingAttempts,
+) -> Result<TransactionStatus, StepError> {
+    let node = chain.node();
+    let mut status = node.status(transaction, block.height).await?;
+    if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
+        let pending = || StepError::Unavailable(reasons::awaiting_transfer_outcome());
+        *cost = losers.total_fee(node.as_ref(), *cost).await?.ok_or_else(pending)?;
+    }
+    Ok(status)
+}
+
 /// Where the log places a transaction, and at what cost.
 struct ExpectedInclusion<'a> {
     block: &'a BlockRef,
@@ -277,9 +297,11 @@ impl ClaimedOutcome {
     pub(super) fn from_state(state: &State, outcome: &TransferOutcome) -> Option<Self> {
         let context = TransferContext::from_state(state, outcome.transfer).ok()?;
         let policy = &state.governance.in_force().ok()?.policy;
+        let mined = context.attempts.complete.get(&outcome.attempt)?.clone();
         Some(Self {
             outcome: outcome.clone(),
-            mined: context.attempts.complete.get(&outcome.attempt)?.clone(),
+            losers: LosingAttempts::new(context.attempts, &mined.signed.transaction),
+            mined,
             finalized_after: policy.finalized_after(context.wallet.active_wallet.network),
             must_expire: context.next_at().ok()?.is_some(),
             has_nonce: matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_))),
@@ -298,7 +320,7 @@ impl ClaimedOutcome {
         let SignedAttempt { returns, authorized, signed, .. } = &self.mined;
         let confirmations = if is_paid { confirmations } else { self.finalized_after };
         let expected = ExpectedInclusion { block, fee, signed_fee: authorized.fee, confirmations };
-        let status = chain.node().status(&signed.transaction, block.height).await?;
+        let status = status_with_total_fee(chain, &signed.transaction, block, &self.losers).await?;
         let has_succeeded = match expected.compare(chain.network, status) {
             Ok(inclusion) => inclusion.succeeded,
             Err(objection) => return Ok(Some(objection)),

@@ -1,9 +1,9 @@
 //! Solana: expired transactions are followed by new ones. At most one can pay, because they all
 //! create the same on-chain account, the transfer's *receipt*, which can exist only once.
 
-use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
+use strongroom_domain::{Asset, Network};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
 
 use super::start;
 
@@ -40,10 +40,53 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     desk.cancel_stuck(&transfer);
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
-    strongroom.networks.mine(network, FINALIZED_DEPTH);
+    strongroom.networks.mine(network, EXPIRED);
     let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);
     strongroom.audit();
+}
+
+#[test]
+fn the_fee_of_a_failed_solana_attempt_is_posted_and_attested() {
+    let network = Network::SOLANA_DEVNET;
+    let mut strongroom = Deployment::temporary(Networks::with_solana());
+    let (sol, _, max_fee) = amounts(network);
+    let token: Asset = "solana-devnet/usdx".parse().unwrap();
+    let mint = strongroom.networks.solana().create_extended_token("");
+    strongroom.desk.admit(token, &format!("token22:{mint}"));
+    let destination = strongroom.allowlisted_address(network);
+    let house = strongroom.desk.custody(network);
+    strongroom.deposit(&house, sol);
+    let custody = strongroom.desk.in_token(&house, token);
+    strongroom.networks.solana().pay_token(&mint, &destination, 1);
+    strongroom.deposit_token(&custody, &mint, 1_000);
+    strongroom.enroll_observer("");
+    strongroom.observer().start();
+    let (desk, node) = (&strongroom.desk, strongroom.networks.solana());
+    let payment = Payment { custody, destination, amount: 100, max_fee };
+    let response =
+        desk.initiator().post("/transactions", &desk.request_token(&payment, token)).ok();
+    let transfer = text(&response, "id");
+    desk.approve(&text(&response, "approval_id"));
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+
+    // The payee requires a memo only between the broadcast and the block.
+    node.demand_memo(&mint, &payment.destination, true);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
+    node.demand_memo(&mint, &payment.destination, false);
+    assert!(node.balance(&house.address) < sol, "the attempt has cost a fee");
+    desk.waits_with_message(&transfer, "The recipient got nothing");
+    strongroom.networks.mine(network, EXPIRED);
+    desk.await_attempt(&transfer, 2, "broadcast_at");
+    let story = strongroom.settle(network, &transfer);
+    assert_eq!(node.token_balance(&mint, &payment.destination), 101);
+    assert_eq!(fee_paid(&story), sol - node.balance(&house.address));
+    assert_eq!(desk.available(&house.account), node.balance(&house.address));
+    desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |transaction| {
+        transaction["attestations"] == 1
+    });
+    strongroom.agrees_with_its_chain(network);
+    strongroom.audit_and_stop();
 }

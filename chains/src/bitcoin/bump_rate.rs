@@ -10,6 +10,7 @@ use strongroom_domain::{
 /// Where nodes reject replacements, a CPFP child can't be bumped. So it raises its parent's fee rate
 /// at least this many times, as far as the max fee allows.
 const ONLY_CHILD_FACTOR: u64 = 10;
+const UNLIMITED: Amount = Amount::new(u128::MAX);
 
 /// Prices the next attempt of `stuck`, and has `build` create its transaction.
 pub(super) fn plan_bump(
@@ -20,14 +21,25 @@ pub(super) fn plan_bump(
 ) -> Result<PlannedTx, PlanError> {
     let BitcoinTxParams { per_kvb, floor_per_kvb } = tx_params.read()?;
     let escalation = tx_params.escalation();
-    let rate = target_rate(chain, stuck, SatPerKvb(per_kvb.max(floor_per_kvb)), escalation);
+    let market = SatPerKvb(per_kvb.max(floor_per_kvb));
+    let rate = target_rate(chain, stuck, market, escalation);
     let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
     let parent = parent(stuck.attempts, stuck.returns);
-    let only_child_rate = parent
-        .filter(|_| !chain.rbf)
-        .and_then(|parent| fee_rate(chain, &parent.unsigned))
-        .map(|paid| rate.max(SatPerKvb(paid.0.saturating_mul(ONLY_CHILD_FACTOR))));
-    let planned = build(FeeBump { rate: only_child_rate.unwrap_or(rate), ..bump });
+    if let Some(parent) = parent.filter(|_| !chain.rbf)
+        && stuck.attempts.cpfp_children(parent.attempt).next().is_none()
+        && let Some(paid) = fee_rate(chain, &parent.unsigned)
+    {
+        // A child that pays too little would make a higher max fee useless, so it waits for one.
+        let enough = if paid < market { market } else { rate };
+        let child = build(FeeBump { rate: enough, max_fee: UNLIMITED, ..bump })?;
+        let needed = child.fee.saturating_add(parent.fee);
+        if needed > stuck.max_fee {
+            return Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee));
+        }
+        let with_headroom = SatPerKvb(paid.0.saturating_mul(ONLY_CHILD_FACTOR));
+        return build(FeeBump { rate: rate.max(with_headroom), ..bump });
+    }
+    let planned = build(bump);
     if !matches!(planned, Err(PlanError::AboveMaxFee(_))) {
         return planned;
     }
@@ -40,7 +52,7 @@ pub(super) fn plan_bump(
         return Ok(last);
     }
     // If this fails too, a higher max fee won't help.
-    let unlimited = build(FeeBump { max_fee: Amount::new(u128::MAX), ..bump })?;
+    let unlimited = build(FeeBump { max_fee: UNLIMITED, ..bump })?;
     let parent_fee = parent.map_or(Amount::ZERO, |paid| paid.fee);
     let needed = unlimited.fee.saturating_add(parent_fee);
     Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee))

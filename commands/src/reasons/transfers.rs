@@ -174,6 +174,10 @@ strongroom_domain::define_reasons! {
     sweep_rejected_by_node(rejection: &str) =
         "the node rejects the sweep ({rejection})",
         next "If this persists, check reconciliation for a shortfall, or propose to cancel it";
+    stuck_with_only_child(network: Network) =
+        "the transaction is stuck despite its CPFP child, which {network} nodes don't replace at \
+         any fee",
+        next "Wait for lower fees. If the node evicts the transaction, the server offers more";
     stuck_behind_mempool_conflict() =
         "the node rejects the latest attempt at any fee, because of other transactions in its \
          mempool",

@@ -44,6 +44,15 @@ pub(super) fn leaves_gap(state: &State, id: TransferId, attempts: &Attempts) -> 
     active_wallet.is_ok_and(|active_wallet| active_wallet.funds.leaves_gap(id))
 }
 
+/// Returns whether `replacement` would replace a pending CPFP child, on a network without RBF.
+fn is_blocked_by_child(&Replacement { attempts, returns, tx_params }: &Replacement<'_>) -> bool {
+    let network = attempts.request.intent.network();
+    matches!(returns, Some(ReturnPurpose::Cpfp { .. }))
+        && attempts.returns == returns
+        && !matches!(tx_params.escalation(), Some(Escalation::Rejected { .. }))
+        && planner(network).is_ok_and(|planner| planner.needs_cpfp(network))
+}
+
 impl Transfers {
     /// Replaces the current attempt if its fee is too low. Otherwise waits for a block.
     pub(super) async fn replace_if_stuck(
@@ -184,6 +193,9 @@ impl Transfers {
         let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
+            Err(PlanError::AboveMaxFee(_)) if is_blocked_by_child(&replacement) => {
+                return Ok(self.alert(reasons::stuck_with_only_child(network), Role::Initiator));
+            }
             Err(plan_error) => return self.not_replaced(id, attempts, plan_error).await,
         };
         // Without this simulation, signers would keep signing attempts that the node then rejects.

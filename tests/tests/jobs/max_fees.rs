@@ -64,7 +64,7 @@ fn only_alert(worker: &WorkerHandle) -> OpenAlert {
     alerts.pop_first().unwrap().1
 }
 
-fn suggested_max_fee(worker: &WorkerHandle) -> Amount {
+pub(crate) fn suggested_max_fee(worker: &WorkerHandle) -> Amount {
     let reason = only_alert(worker).reason;
     let Some(ReasonParam::Amount(max_fee)) = reason.param("sufficient_max_fee") else {
         panic!("{reason}")
@@ -72,7 +72,7 @@ fn suggested_max_fee(worker: &WorkerHandle) -> Amount {
     max_fee.amount
 }
 
-async fn await_reason(worker: &WorkerHandle, transfer: TransferId, code: &str) {
+pub(crate) async fn await_reason(worker: &WorkerHandle, transfer: TransferId, code: &str) {
     let waiting = || worker.waiting(Transfers::NAME, transfer);
     until(&code, worker, || waiting().is_some_and(|wait| wait.reason.code() == code)).await;
 }

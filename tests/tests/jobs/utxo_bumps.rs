@@ -2,6 +2,7 @@
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
+use super::max_fees::{await_reason, suggested_max_fee};
 use super::nodes::{CoreNode, LITECOIN, client, rpc_response};
 use super::transfers::Node;
 use super::{clock, simulate, until};
@@ -16,6 +17,7 @@ use strongroom_commands::{Bus, reasons};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
+use strongroom_domain::proposal::RaiseMaxFee;
 use strongroom_domain::transfer::{Attempts, Confirmed, Transfer};
 use strongroom_domain::{Command, TransferId, Txid};
 
@@ -171,6 +173,23 @@ fn a_litecoin_child_outlasts_a_further_rise_in_fees() {
         let (handle, later) = (withdrawal.worker.handle(), clock().plus_seconds(120));
         until(&"two minutes", &handle, || clock() > later).await;
         assert!(handle.alerts().is_empty(), "{:?}", handle.all_waiting());
+        withdrawal.mempool().mine_oldest();
+        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+    });
+}
+
+#[test]
+fn a_litecoin_child_waits_for_a_max_fee_that_pays_the_market() {
+    simulate(async {
+        let withdrawal = Withdrawal::start().await;
+        withdrawal.mempool().rejection = Some("txn-mempool-conflict");
+        withdrawal.mempool().market = json!(0.01);
+        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
+        await_reason(handle, transfer, "stuck_at_max_fee").await;
+        assert_eq!(withdrawal.mempool().pending.len(), 1);
+        let max_fee = suggested_max_fee(handle);
+        withdrawal.bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
+        withdrawal.await_pending(3).await;
         withdrawal.mempool().mine_oldest();
         assert_eq!(withdrawal.confirm().await, (1, Some(3)));
     });

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
+use strongroom_sandbox::patience::wait_until;
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 
 use super::start;
@@ -118,6 +119,14 @@ fn pinned_with_child(strongroom: &Deployment, payment: &Payment, max_fee: u128) 
     transfer
 }
 
+/// Mines empty blocks until the transfer's details satisfy `is_done`.
+fn leave_out_until(strongroom: &Deployment, transfer: &str, is_done: impl Fn(&Value) -> bool) {
+    wait_until("the server reacts to the stall", || {
+        strongroom.networks.litecoin.mine_empty(1);
+        is_done(&strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok())
+    });
+}
+
 /// Mines the mempool, and asserts that the first attempt confirmed with attempt `child`, out of
 /// `attempts` in total.
 fn assert_confirms_with(strongroom: &Deployment, transfer: &str, child: usize, attempts: usize) {
@@ -136,9 +145,8 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
     let transfer = pinned_with_child(&strongroom, &payments[0], RAISED);
     assert_confirms_with(&strongroom, &transfer, 3, 3);
 
-    let transfer = pinned_with_child(&strongroom, &payments[1], 3 * CHEAP);
-    strongroom.desk.waits_for(&transfer, "stuck_at_max_fee");
-    strongroom.desk.raise_max_fee(&transfer, RAISED);
+    let transfer = pinned_with_child(&strongroom, &payments[1], RAISED);
+    leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
     strongroom.desk.await_attempt(&transfer, 4, "broadcast_at");
     assert_confirms_with(&strongroom, &transfer, 4, 4);
     strongroom.audit();
@@ -149,10 +157,19 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
 #[ignore = "slow"]
 fn if_the_node_refuses_replacements_the_first_child_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
-    let transfer = pinned_with_child(&strongroom, &payments[0], 3 * CHEAP);
-    strongroom.desk.raise_max_fee(&transfer, RAISED);
-    strongroom.desk.waits_for(&transfer, "stuck_behind_mempool_conflict");
-    assert_confirms_with(&strongroom, &transfer, 3, 4);
+    let desk = &strongroom.desk;
+    let transfer = desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+    let reason = |details: &Value| details["transaction"]["unverified"]["state_reason"].clone();
+    let stuck = reason(&desk.waits_for(&transfer, "stuck_at_max_fee"));
+    let suggested = text(&stuck["params"]["sufficient_max_fee"], "amount");
+    desk.raise_max_fee(&transfer, suggested.parse().unwrap());
+    desk.await_attempt(&transfer, 3, "broadcast_at");
+    // No further raise is suggested, because none could help.
+    leave_out_until(&strongroom, &transfer, |details| {
+        reason(details)["code"] == "stuck_with_only_child"
+    });
+    assert_confirms_with(&strongroom, &transfer, 3, 3);
 
     // Nor can a cancellation displace a payment.
     let transfer = strongroom.desk.start_withdrawal(&payments[1]);

@@ -67,14 +67,20 @@ pub async fn check_payment(
 ) -> Result<FeeEstimate, Refusal> {
     let now = bus.now();
     let events = bus.dry_run(request.clone()).unwrap_or_default();
-    let transfer = events.iter().find_map(|(_, event)| {
+    let requested = events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
-        requested.decision.allowed().is_ok().then(|| TransferRequest::requested(requested, now))
+        requested.decision.allowed().is_ok().then_some(requested)
     });
-    match transfer {
-        Some(transfer) => estimate_fee(bus, nodes, &transfer).await,
-        None => Ok(FeeEstimate::Unknown(reasons::fee_unknown_request_refused())),
-    }
+    let Some(requested) = requested else {
+        return Ok(FeeEstimate::Unknown(reasons::fee_unknown_request_refused()));
+    };
+    let intent = &requested.intent;
+    let highest_max_fee = || {
+        let highest =
+            bus.read(|state| with_highest_max_fee(state, intent, requested.initiator, now));
+        highest.map_or(intent.max_fee, |highest| highest.intent.max_fee)
+    };
+    estimate_fee(bus, nodes, &TransferRequest::requested(requested, now), highest_max_fee).await
 }
 
 /// Returns the max fee for a transfer whose initiator sets none: ten times the estimate or,
@@ -112,7 +118,8 @@ pub async fn default_max_fee(
         left_for_max_fee = left_for_max_fee.map(|left| Amount::new(left.units() / 2));
     }
     let quarter_of_limit = Amount::new(highest_max_fee.units() / AMPLE_DIVISOR);
-    let (lowest_max_fee, preferred_max_fee) = match estimate_fee(bus, nodes, &transfer).await {
+    let estimate = estimate_fee(bus, nodes, &transfer, || highest_max_fee).await;
+    let (lowest_max_fee, preferred_max_fee) = match estimate {
         Ok(FeeEstimate::Planned(fee)) => {
             let multiple = Amount::new(fee.units().saturating_mul(MAX_FEE_FACTOR));
             // Other payments can take the UTXOs of this estimate first, and then it needs many
@@ -181,6 +188,7 @@ async fn estimate_fee(
     bus: &Bus,
     nodes: &ChainNodes,
     transfer: &TransferRequest,
+    highest_max_fee: impl FnOnce() -> Amount,
 ) -> Result<FeeEstimate, Refusal> {
     let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, transfer)).await;
     let timed_out = |_| Err(StepError::Unavailable(reasons::step_timed_out(NODE_TIMEOUT)));
@@ -195,10 +203,12 @@ async fn estimate_fee(
             return Err(Refusal::new(ErrorCode::DestinationRejects, reason));
         }
         Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
-        Ok(Err(plan_error)) => match refusal(transfer.intent.network, plan_error) {
-            Some(refusal) => return Err(refusal),
-            None => reasons::fee_unknown_funds_reserved(),
-        },
+        Ok(Err(plan_error)) => {
+            match refusal(transfer.intent.network, plan_error, highest_max_fee()) {
+                Some(refusal) => return Err(refusal),
+                None => reasons::fee_unknown_funds_reserved(),
+            }
+        }
         Err(error) => {
             tracing::warn!(%error, "can't determine whether a payment would succeed");
             reasons::fee_estimate_unavailable()
@@ -223,7 +233,7 @@ pub(crate) async fn try_plan(
 
 /// Converts a planning error into a refusal that tells the caller what to change. Returns `None` if
 /// the transfer may succeed by the time it is approved.
-fn refusal(network: Network, plan_error: PlanError) -> Option<Refusal> {
+fn refusal(network: Network, plan_error: PlanError, highest_max_fee: Amount) -> Option<Refusal> {
     let (code, reason) = match plan_error {
         // Change, or funds that other transfers have reserved, may be available by then.
         PlanError::NotYet(_) | PlanError::Expired => return None,
@@ -231,8 +241,19 @@ fn refusal(network: Network, plan_error: PlanError) -> Option<Refusal> {
             (ErrorCode::DestinationRejects, reasons::requested_withdrawal_would_fail(reason))
         }
         PlanError::AboveMaxFee(shortfall) => {
-            let max_fee = network.native_asset().amount(shortfall.sufficient_max_fee(Amount::ZERO));
-            (ErrorCode::MaxFee, reasons::requested_max_fee_too_low(shortfall.cause, max_fee))
+            let native = |amount| network.native_asset().amount(amount);
+            let max_fees @ [ample, ..] = shortfall.sufficient_max_fees(Amount::ZERO);
+            let reason = match max_fees.into_iter().find(|max_fee| *max_fee <= highest_max_fee) {
+                Some(max_fee) => {
+                    reasons::requested_max_fee_too_low(shortfall.cause, native(max_fee))
+                }
+                None => reasons::requested_max_fee_capped(
+                    shortfall.cause,
+                    native(highest_max_fee),
+                    native(ample),
+                ),
+            };
+            (ErrorCode::MaxFee, reason)
         }
         PlanError::TooLarge(reason) => {
             (ErrorCode::AmountInvalid, reasons::requested_withdrawal_too_large(reason))
@@ -295,4 +316,31 @@ pub(super) fn address_at(
 fn smallest_payment(intent: &Intent) -> Result<Payment, Refusal> {
     let amount = intent.amount_after_fee(intent.max_fee)?;
     Ok(Payment { asset: intent.asset, to: intent.destination.clone(), amount })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::reason::ReasonParam;
+
+    #[test]
+    fn a_refusal_suggests_only_a_max_fee_that_the_request_may_have() {
+        let network = Network::ETHEREUM;
+        for (highest, code, suggested) in [
+            (9_000, "requested_max_fee_too_low", 2_000),
+            (1_200, "requested_max_fee_too_low", 1_100),
+            (999, "requested_max_fee_capped", 2_000),
+        ] {
+            let cause = reasons::amount_overflow();
+            let shortfall = strongroom_chains::FeeShortfall { cause, needed: Amount::new(1_000) };
+            let error = PlanError::AboveMaxFee(shortfall);
+            let reason = refusal(network, error, Amount::new(highest)).unwrap().reason;
+            let suggested =
+                ReasonParam::Amount(network.native_asset().amount(Amount::new(suggested)));
+            assert_eq!(
+                (reason.code(), reason.param("sufficient_max_fee")),
+                (code, Some(&suggested))
+            );
+        }
+    }
 }

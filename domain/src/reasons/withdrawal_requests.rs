@@ -33,8 +33,11 @@ crate::define_reasons! {
         next "Ask the recipient to accept it, or change the destination or amount";
     requested_max_fee_too_low(cause: Reason, sufficient_max_fee: AssetAmount) =
         "{cause}",
-        next "Set a max fee of {sufficient_max_fee} if the policy allows it, or wait for lower \
-         fees";
+        next "Set a max fee of {sufficient_max_fee}, or wait for lower fees";
+    requested_max_fee_capped(cause: Reason, limit: AssetAmount, sufficient_max_fee: AssetAmount) =
+        "{cause}, and this transfer's max fee can't exceed {limit}",
+        next "Wait for lower fees, or propose a policy that allows a max fee of \
+         {sufficient_max_fee}. With subtract_fee, the amount must also cover it";
     requested_withdrawal_too_large(cause: Reason) =
         "{cause}",
         next "Split it into several smaller withdrawals";

@@ -1,10 +1,10 @@
 //! Finds out why one of our Solana transactions failed, and what that cost.
 
-use super::{ANY_VERSION, SolanaNode};
+use super::{ANY_VERSION, At, SolanaNode};
 use crate::{ExecutionFailure, LosingOutcome, NodeError, transport::shorten};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::SignedTx;
+use strongroom_chains::{SignedTx, solana::blockhash};
 use strongroom_domain::{Amount, Reason, Txid, reasons};
 
 #[derive(Deserialize)]
@@ -41,10 +41,16 @@ impl SolanaNode {
         &self,
         signed: &SignedTx,
     ) -> Result<LosingOutcome, NodeError> {
-        // In this order, so that no block can include it between the two responses.
-        let has_expired = self.has_expired(signed).await == Some(true);
-        let Some(status) = self.signature_status(&signed.id).await? else {
-            return Ok(if has_expired { LosingOutcome::Excluded } else { LosingOutcome::Pending });
+        const METHOD: &str = "isBlockhashValid";
+        let request = json!([blockhash(signed.raw.as_slice()), { "commitment": "confirmed" }]);
+        let is_valid: At<bool> = self.rpc.request(METHOD, request).await?;
+        let At { context, value: status } = self.signature_status(&signed.id).await?;
+        let Some(status) = status else {
+            // A lagging replica lacks the transaction's block, and reports a new blockhash as invalid.
+            let is_excluded = !is_valid.value
+                && context.slot >= is_valid.context.slot
+                && self.has_expired(signed).await == Some(true);
+            return Ok(if is_excluded { LosingOutcome::Excluded } else { LosingOutcome::Pending });
         };
         if status.err.is_null() || status.confirmation_status.as_deref() != Some("finalized") {
             return Ok(LosingOutcome::Pending);

@@ -162,17 +162,17 @@ impl SolanaNode {
         Ok(SolanaTxParams { blockhash, unit_price, rent })
     }
 
-    async fn signature_status(&self, id: &Txid) -> Result<Option<SignatureStatus>, NodeError> {
+    async fn signature_status(&self, id: &Txid) -> Result<At<Option<SignatureStatus>>, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
             self.rpc.request("getSignatureStatuses", request).await?;
-        Ok(status.value.into_iter().next().flatten())
+        Ok(At { context: status.context, value: status.value.into_iter().next().flatten() })
     }
 
     /// See [`ChainNode::status`]. A failed transaction has no effect besides its fee, so it is
     /// reported as unknown, and another attempt follows.
     async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
-        let status = self.signature_status(id).await?;
+        let status = self.signature_status(id).await?.value;
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
         };

@@ -117,6 +117,22 @@ async fn a_solana_transaction_expires_with_its_blockhash() {
     }
 }
 
+#[tokio::test]
+async fn a_solana_attempt_is_free_only_if_a_node_past_its_expiry_lacks_it() {
+    use crate::LosingOutcome::{Excluded, Pending};
+    let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_solana-submit"));
+    for (is_valid, slot, outcome) in [(true, 9, Pending), (false, 8, Pending), (false, 9, Excluded)]
+    {
+        let responses = vec![
+            ("getGenesisHash", json!(Network::SOLANA.reference())),
+            ("isBlockhashValid", json!({ "context": { "slot": 9 }, "value": is_valid })),
+            ("getSignatureStatuses", json!({ "context": { "slot": slot }, "value": [null] })),
+        ];
+        let node = connect(Network::SOLANA, serve(responses).await).unwrap();
+        assert_eq!(node.losing_outcome(&signed).await, Ok(outcome));
+    }
+}
+
 /// The client also takes this block for the genesis block.
 fn tron_block(time_ms: u64) -> Value {
     json!({

@@ -319,7 +319,13 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     let is_mined = !transaction.at("block_height").is_null()
         || matches!(
             transaction.at("unverified.state_reason.code").as_str(),
-            Some("awaiting_observers" | "failed_in_block" | "internal_transfer_failed_in_block")
+            Some(
+                "awaiting_observers"
+                    | "awaiting_cpfp_child"
+                    | "awaiting_losing_attempts"
+                    | "failed_in_block"
+                    | "internal_transfer_failed_in_block"
+            )
         );
     let id = transaction.suffix("id");
     if !transaction.at(SUFFICIENT_MAX_FEE).is_null() {

@@ -92,7 +92,7 @@ impl Transfers {
                 if let Some(next) = self.failed_while_pending(attempts, cache).await {
                     return Ok(next);
                 }
-                self.wait_in_mempool(attempts).await
+                self.wait_in_mempool(attempts, watching.failed_deliveries).await
             }
             OnChain::Over(next) => Ok(next),
             OnChain::Unknown(error) => Err(error),
@@ -102,7 +102,11 @@ impl Transfers {
         }
     }
 
-    async fn wait_in_mempool(&self, attempts: &Attempts) -> Result<Next, StepError> {
+    async fn wait_in_mempool(
+        &self,
+        attempts: &Attempts,
+        failed_deliveries: u32,
+    ) -> Result<Next, StepError> {
         let node = self.node(attempts.request.intent.network())?;
         let delay = match &attempts.signed {
             Some(signed) => node.waits_for(&signed.transaction).await?,
@@ -110,6 +114,10 @@ impl Transfers {
         };
         let reason = match delay {
             None => reasons::awaiting_inclusion(),
+            // A search for a route can outlast the request that started it, and fail unseen.
+            Some(PendingReason { reason, action: None }) if failed_deliveries > 1 => {
+                return Ok(self.undeliverable(&reason));
+            }
             Some(PendingReason { reason, action: None }) => {
                 reasons::awaiting_own_node().with_diagnostic(reason)
             }

@@ -123,12 +123,7 @@ impl Transfers {
             return Ok(self.alert(reason, Role::Initiator));
         }
         if rejection.reason == RejectionReason::Undeliverable {
-            let reason =
-                reasons::own_node_payment_undeliverable().with_diagnostic(&rejection.message);
-            // Routes come and go, so the payment is retried before anyone is alerted.
-            let retry = self.settings.look_every;
-            let wait = self.wait(retry, reason).alert(Role::Initiator);
-            return Ok(Next::Wait(wait.delayed(retry.saturating_mul(2))));
+            return Ok(self.undeliverable(&rejection.message));
         }
         let name = rejection_name(rejection.reason);
         let reason = if attempts.request.is_sweep() {
@@ -137,6 +132,13 @@ impl Transfers {
             reasons::stuck_rejected_by_node(name)
         };
         Ok(self.alert(reason.with_diagnostic(&rejection.message), Role::Initiator))
+    }
+
+    /// Waits for a Lightning route. Routes come and go, so the alert is delayed by two retries.
+    pub(super) fn undeliverable(&self, diagnostic: &str) -> Next {
+        let reason = reasons::own_node_payment_undeliverable().with_diagnostic(diagnostic);
+        let retry = self.settings.look_every;
+        Next::Wait(self.wait(retry, reason).alert(Role::Initiator).delayed(retry.saturating_mul(2)))
     }
 
     /// Returns an alert if a confirmed transaction unknown to the log has used the transfer's

@@ -71,6 +71,8 @@ pub(super) struct Watching {
     pub(super) failure: FailureCache,
     /// Set while the current attempt is stuck although it pays the market fee and is next in line.
     pub(super) stall: Option<Stall>,
+    /// How often our Lightning node was found to have given up on a payment that it had accepted.
+    pub(super) failed_deliveries: u32,
 }
 
 struct RememberedRejection {
@@ -355,6 +357,9 @@ impl ChainLook<'_> {
             }
             self.found(attempt, status, watching).await?
         } else {
+            let has_failed = has_own_node && !self.attempts.request.is_automatic();
+            watching.failed_deliveries =
+                watching.failed_deliveries.saturating_add(has_failed.into());
             self.recover(submitted, &lookup, watching).await?
         };
         // The node may have lost the child. If it rejects them all, the parent can still confirm.

@@ -24,7 +24,7 @@ use strongroom_domain::{
     screening::ScreeningEvent,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
-        TransferEvent, TransferRequest,
+        TransferEvent, TransferKind, TransferRequest,
     },
     wallet::{ConflictKey, Funds, Utxo, WalletEvent},
 };
@@ -149,19 +149,22 @@ impl<'a> TransferContext<'a> {
         if request.is_all_change() && decoded.payments.is_empty() {
             return Ok(());
         }
-        if request.is_batch() {
-            return check_withdrawals(request, &decoded.payments);
-        }
         let intent = &request.intent;
+        let tokens = match request.kind {
+            TransferKind::Batch(_) => return check_withdrawals(request, &decoded.payments),
+            // Tokens travel with the UTXOs that hold them, so the destination receives them too.
+            TransferKind::Automatic(..) => {
+                self.wallet.active_wallet.funds.reserved_tokens(intent.transfer)
+            }
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. } => BTreeMap::new(),
+        };
         let to = intent.destination.clone();
         let amount = intent.amount_after_fee(attempt.fee)?;
-        let mut expected = vec![Payment { asset: intent.asset, to: to.clone(), amount }];
-        if request.is_automatic() {
-            // Tokens travel with the UTXOs that hold them, so the destination receives them too.
-            let tokens = self.wallet.active_wallet.funds.reserved_tokens(intent.transfer);
-            let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
-            expected.extend(tokens.into_iter().map(payment));
-        }
+        let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
+        let expected: Vec<_> =
+            [(intent.asset, amount)].into_iter().chain(tokens).map(payment).collect();
         if decoded.payments == expected {
             return Ok(());
         }
@@ -536,7 +539,7 @@ fn check_arrival(
 ) -> Result<(), Refusal> {
     let request = &context.attempts.request;
     let has_outputs = request.intent.network().funds().has_utxos();
-    let adds_output = has_outputs && request.internal.is_some() && !request.is_all_change();
+    let adds_output = has_outputs && request.is_internal() && !request.is_all_change();
     let Some(receiver) = context.receiver.filter(|_| adds_output) else { return Ok(()) };
     let family = family(receiver.active_wallet.network).map_err(invalid)?;
     let arrived = family.change(&receiver, &signed.raw).map_err(invalid)?;

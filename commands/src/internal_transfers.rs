@@ -483,15 +483,15 @@ impl Pending {
     fn from_state(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
         let mut pending = Self { moving: BTreeSet::new(), approved: false, any: false };
         // The recipient of a gas top-up, or the sender of any other internal transfer.
-        let address = |request: &TransferRequest, internal: &InternalTransfer| {
+        let address = |request: &TransferRequest, receiver: WalletId| {
             let to = from.addresses.get(&request.intent.destination).map(|derived| derived.path);
-            let is_gas = internal.to == wallet && internal.from == AddressPath::OMNIBUS;
-            to.filter(|_| is_gas).unwrap_or(internal.from)
+            let is_gas = receiver == wallet && request.sender() == AddressPath::OMNIBUS;
+            to.filter(|_| is_gas).unwrap_or(request.sender())
         };
         for (transfer, request) in state.transfers_from(wallet) {
             pending.any = true;
-            match &request.internal {
-                Some(internal) => drop(pending.moving.insert(address(request, internal))),
+            match request.kind.receiver() {
+                Some(to) => drop(pending.moving.insert(address(request, to))),
                 None => {
                     pending.approved |=
                         matches!(transfer, Transfer::Approved(_)) && !request.deferred;

@@ -128,7 +128,7 @@ fn is_unsigned(state: &State, id: TransferId) -> bool {
     else {
         return false;
     };
-    request.internal.is_none()
+    !request.is_internal()
 }
 
 impl Screenings {

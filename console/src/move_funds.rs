@@ -301,10 +301,6 @@ pub(super) fn open_refill(
     asset: Asset,
 ) -> Option<TransferId> {
     let mut requests = state.transfers_from(from).map(|(_, request)| request);
-    let refill = requests.find(|request| {
-        request.internal.as_ref().is_some_and(|internal| internal.to == to)
-            && request.proposal.is_some()
-            && request.intent.asset == asset
-    });
+    let refill = requests.find(|request| request.refills(to) && request.intent.asset == asset);
     refill.map(|request| request.intent.transfer)
 }

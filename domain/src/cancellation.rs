@@ -95,16 +95,16 @@ impl<'a> ConfirmedTransaction<'a> {
             && request.has_change()
             && reserved.get_key_value(&asset).is_some_and(has_change);
         // The funds of an internal transfer belong to no account.
-        let (wallet, paid, returned) = match &request.internal {
+        let (wallet, paid, returned) = match request.kind.receiver() {
             // Following a rebalance would leave the account only the colder wallet to withdraw from.
-            Some(internal) if !is_canceled && !is_rebalance_with_change => {
-                (Some(internal.to), Amount::ZERO, Amount::ZERO)
+            Some(to) if !is_canceled && !is_rebalance_with_change => {
+                (Some(to), Amount::ZERO, Amount::ZERO)
             }
             Some(_) => (change_wallet, Amount::ZERO, Amount::ZERO),
             None if is_canceled => (change_wallet, Amount::ZERO, amount),
             None => (change_wallet, paid, Amount::ZERO),
         };
-        let was_paid = attempts.undone.is_some() && request.internal.is_none();
+        let was_paid = attempts.undone.is_some() && !request.is_internal();
         let signed = attempts.complete.values().map(|attempt| &attempt.signed.transaction);
         let spent = utxos.keys().map(|outpoint| &outpoint.txid);
         let outcome = AccountOutcome {
@@ -268,7 +268,7 @@ pub(crate) fn check_utxos(
     request: &TransferRequest,
     utxos: &[OutPoint],
 ) -> Result<(), Refusal> {
-    if request.internal.is_some() {
+    if request.is_internal() {
         return Ok(());
     }
     let Intent { account, wallet, .. } = request.intent;

@@ -9,9 +9,9 @@
 
 use crate::{
     AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
-    Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network, PaymentRequest, ProposalId,
-    RecordedEntry, RecordedEvent, Refusal, ScreeningId, SignerId, Stream, Timestamp, Tokens,
-    TransferId, UserId, WalletId,
+    Digest, Event, FeeBudget, Head, KeyId, Network, PaymentRequest, ProposalId, RecordedEntry,
+    RecordedEvent, Refusal, ScreeningId, SignerId, Stream, Timestamp, Tokens, TransferId, UserId,
+    WalletId,
     account::{Account, AccountEvent, AccountKind, AccountTotals, ActiveAccount},
     attestation::AttestedFact,
     call::Allowance,
@@ -35,7 +35,7 @@ use crate::{
     subjects::DataSubjects,
     transfer::{
         AttemptFound, AttemptSigned, Attempts, PaidDestinations, Transfer, TransferEvent,
-        TransferRequest,
+        TransferOrder, TransferRequest,
     },
     usage::{self, Usage},
     wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
@@ -763,7 +763,7 @@ impl State {
         if let (TransferEvent::Reverted(_), Some(request)) = (event, transfer.request())
             && self.reserves.open().is_some()
         {
-            let receiver = request.internal.as_ref().map(|internal| internal.to);
+            let receiver = request.kind.receiver();
             for wallet in receiver.into_iter().chain([request.intent.wallet]) {
                 attestations.record_reorg(wallet);
             }
@@ -793,7 +793,7 @@ impl State {
     pub fn approval_of(&self, request: &TransferRequest) -> Option<&Votes> {
         let attempts = self.transfer(request.intent.transfer).watched();
         let retained = attempts.and_then(|attempts| attempts.retained_votes.as_deref());
-        retained.or_else(|| self.proposal(request.proposal?).approved_votes())
+        retained.or_else(|| self.proposal(request.proposal()?).approved_votes())
     }
 
     /// Stores a confirmed transfer's reserved funds and holds with it, so that they can be restored
@@ -818,8 +818,11 @@ impl State {
         event: &TransferEvent,
         time: Timestamp,
     ) {
-        let TransferRequest { internal: Some(internal), intent, .. } = request else { return };
-        let budget = if internal.rotation.is_some() {
+        if !request.is_internal() {
+            return;
+        }
+        let intent = &request.intent;
+        let budget = if request.has_rotation_budget() {
             self.budgets.entry(intent.wallet).or_default()
         } else {
             let budget = self.fee_budgets.entry(intent.network()).or_default();
@@ -829,7 +832,7 @@ impl State {
         let before = budget.authorized();
         // Refills are approved individually, so they don't count toward a budget.
         if request.is_automatic() {
-            count_cost(budget, intent, event);
+            count_cost(budget, request, event);
         }
         if self.transfers.get(&id).is_some_and(Transfer::is_over) {
             budget.end(id);
@@ -858,8 +861,7 @@ impl State {
         let network = request.intent.network();
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
-            && request.internal.is_none()
-            && !request.is_batch()
+            && request.kind.payment().is_some()
             && self.is_own_address(network, &request.intent.destination)
         {
             let id = DepositId::derive(network, transaction.as_str());
@@ -877,14 +879,16 @@ impl State {
             self.open_transfers.remove(&id);
             self.screenings.remove(&ScreeningSubject::Transfer(id).id());
         }
-        if let Some(client) = request.and_then(|request| request.client) {
+        if let Some(&TransferOrder { client, .. }) =
+            request.and_then(|request| request.kind.order())
+        {
             if matches!(transfer, Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_)) {
                 self.waiting_transfers.insert((client, id));
             } else {
                 self.waiting_transfers.remove(&(client, id));
             }
         }
-        let payment = request.filter(|request| request.internal.is_none() && !request.is_batch());
+        let payment = request.filter(|request| request.kind.payment().is_some());
         if let Some(payment) = payment.filter(|_| transfer.is_confirmed())
             && let Ok(governance) = self.governance.in_force()
         {
@@ -923,7 +927,7 @@ impl State {
 /// Returns the deposit ids of an internal transfer's signed transactions, which must be retained
 /// for a while after it ends.
 fn internal_deposit_ids(transfer: &Transfer) -> Vec<ClosedItem> {
-    let attempts = transfer.watched().filter(|attempts| attempts.request.internal.is_some());
+    let attempts = transfer.watched().filter(|attempts| attempts.request.is_internal());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
     let network = request.intent.network();
     let block = if let Transfer::Confirmed(payment) = transfer {
@@ -938,13 +942,12 @@ fn internal_deposit_ids(transfer: &Transfer) -> Vec<ClosedItem> {
 }
 
 /// Charges `budget` with the cost that an event authorizes for an internal transfer.
-fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
+fn count_cost(budget: &mut FeeBudget, request: &TransferRequest, event: &TransferEvent) {
+    let intent = &request.intent;
     let funds = intent.network().funds();
     // A gas top-up's amount counts as cost too. Any remainder stays in the wallet, but may be too
     // small to recover.
-    let is_gas =
-        intent.asset.is_native() && !intent.subtract_fee && funds != FundsModel::NodeBalance;
-    let gas = if is_gas { intent.amount } else { Amount::ZERO };
+    let gas = if request.is_gas_top_up() { intent.amount } else { Amount::ZERO };
     // Anything above the max fee is a subsidy, which was counted when it was granted.
     let with_gas = |fee: Amount| fee.min(intent.max_fee).saturating_add(gas);
     if let TransferEvent::InternalRequested(_) = event {

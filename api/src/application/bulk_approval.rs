@@ -209,7 +209,7 @@ fn message_view(
 /// because a busy server has thousands that await confirmation.
 fn oldest_waiting(state: &State, user: UserId, now: Timestamp) -> Vec<ProposalId> {
     let transfers = state.waiting_transfers.iter().filter_map(|(_, id)| state.transfers.get(id));
-    let of_transfers = transfers.filter_map(|transfer| transfer.request()?.proposal);
+    let of_transfers = transfers.filter_map(|transfer| transfer.request()?.proposal());
     let open = of_transfers.chain(state.open_proposals.iter().map(|(_, id)| *id));
     let by_age: BTreeSet<_> =
         open.filter_map(|id| Some((state.opened_at.get(&id)?.position, id))).collect();

@@ -276,11 +276,12 @@ impl NeededTimes {
             if !key(&request.intent.wallet).is_some_and(|key| participates(key, signer)) {
                 continue;
             }
+            let ordered_at = request.kind.order().map(|order| order.at);
             // Even without a time lock: signers apply the current policy, which may also limit hours.
             needed
                 .starts
-                .extend(request.at.iter().chain(&request.approved_at).map(|at| before(*at, 0)));
-            if let Some(at) = request.at {
+                .extend(ordered_at.iter().chain(&request.approved_at).map(|at| before(*at, 0)));
+            if let Some(at) = ordered_at {
                 needed.cutoffs.extend(policy.velocity_windows_s().map(|window| before(at, window)));
             }
         }

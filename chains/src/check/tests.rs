@@ -45,7 +45,7 @@ use strongroom_domain::{
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, FeeSubsidized,
         InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer,
-        TransferEvent, TransferRequest,
+        TransferEvent, TransferKind, TransferOrder, TransferRequest,
     },
     wallet::{
         ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
@@ -191,20 +191,12 @@ impl ApprovedWithdrawal {
 
     /// Resets the transfer to an approved withdrawal of the current intent, without attempts.
     fn approve(&mut self) {
-        let internal = InternalTransfer {
-            from: AddressPath::OMNIBUS,
-            to: id(),
-            rotation: None,
-            utxos: Vec::new(),
-            allows: None,
+        let order = TransferOrder { initiator: id(), client: id(), at: NOW, proposal: Some(id()) };
+        let kind = match self.intent.call {
+            Some(_) => TransferKind::ContractCall(order),
+            None => TransferKind::Withdrawal(order),
         };
-        let requested = InternalRequested { intent: self.intent.clone(), internal };
-        self.transfer = Transfer::default();
-        self.record(requested);
-        let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        // An internal transfer is approved without a proposal, which these tests don't need.
-        // Clearing this field turns it into an ordinary withdrawal.
-        request.internal = None;
+        self.transfer = Transfer::Approved(TransferRequest::new(self.intent.clone(), kind).into());
     }
 
     /// Like [`Self::verify_attempt`], for an internal transfer within the wallet that spends from
@@ -214,11 +206,11 @@ impl ApprovedWithdrawal {
         from: AddressPath,
         unsigned: Bytes,
     ) -> Result<CheckedTx, Refusal> {
-        self.approve();
         let to = self.intent.wallet;
-        let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        request.internal =
-            Some(InternalTransfer { from, to, rotation: None, utxos: Vec::new(), allows: None });
+        let internal =
+            InternalTransfer { from, to, rotation: None, utxos: Vec::new(), allows: None };
+        self.transfer = Transfer::default();
+        self.record(InternalRequested { intent: self.intent.clone(), internal });
         self.record(self.attempt(unsigned));
         self.check()
     }
@@ -1296,13 +1288,8 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     let active_wallet = ActiveWallet { addresses, ..withdrawal.active_wallet.clone() };
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
-    attempts.request.internal = Some(InternalTransfer {
-        from: AddressPath::OMNIBUS,
-        to,
-        rotation: None,
-        utxos: Vec::new(),
-        allows: None,
-    });
+    let order = *attempts.request.kind.order().unwrap();
+    attempts.request.kind = TransferKind::Refill { order, to };
     let receiver =
         Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
     let context = TransferContext { receiver, ..withdrawal.context() };

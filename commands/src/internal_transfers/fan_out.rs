@@ -64,7 +64,7 @@ impl Competition {
         let mut found = Self::default();
         for (transfer, request) in state.transfers_from(wallet) {
             let is_unplanned = matches!(transfer, Transfer::Approved(_)) && !request.deferred;
-            if request.internal.is_some() {
+            if request.is_internal() {
                 found.has_internal_transfer = true;
                 found.has_unplanned_fan_out |= is_unplanned && request.is_fan_out();
             } else if is_unplanned && request.released_at().is_none_or(|at| at <= now) {

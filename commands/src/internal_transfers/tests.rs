@@ -301,7 +301,7 @@ fn a_token_at_a_clients_address_gets_gas_until_its_deposit_has_cost_the_max_fee(
     let mut requested = swept(next(&rotated(50_000), 200));
     (requested.intent.transfer, requested.intent.subtract_fee) = (transfer, false);
     (requested.intent.amount, requested.intent.max_fee) = (Amount::new(400), Amount::new(50));
-    requested.intent.destination = derived.address.clone();
+    (requested.internal.to, requested.intent.destination) = (OLD, derived.address.clone());
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     put(&mut state, Stream::Transfer(transfer), TransferEvent::from(requested));
     let Choice::Move(more) = chosen(&state, &tokens, &limits, 450) else { panic!("no gas") };

@@ -378,7 +378,7 @@ impl Transfers {
         request: &TransferRequest,
         returns: Option<ReturnPurpose>,
     ) -> Option<StateReason> {
-        if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {
+        if returns == Some(ReturnPurpose::Cancellation) || request.is_internal() {
             return None;
         }
         let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);

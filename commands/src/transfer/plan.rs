@@ -174,7 +174,7 @@ impl Transfers {
     ) -> Option<StateReason> {
         let now = self.bus.now();
         let wallet = request.intent.wallet;
-        let yields = request.internal.is_none()
+        let yields = !request.is_internal()
             && self.bus.read(|state| is_fan_out_imminent(state, wallet, tx_params, now))
             && now < *until.get_or_insert_with(|| after(now, MAX_YIELD));
         yields.then(|| self.wait(SHORT_WAIT, reasons::awaiting_fan_out()))

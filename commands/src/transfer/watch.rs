@@ -597,10 +597,10 @@ impl ChainLook<'_> {
     /// Returns the index of the output that pays another of our wallets.
     fn own_output_number(&self, transaction: &Transaction) -> Result<u32, StepError> {
         let request = &self.attempts.request;
-        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_all_change()) else {
+        let Some(to) = request.kind.receiver().filter(|_| !request.is_all_change()) else {
             return Ok(0);
         };
-        let utxos = self.change(internal.to, transaction)?;
+        let utxos = self.change(to, transaction)?;
         Ok(utxos.first().map_or(0, |utxo| utxo.outpoint.vout))
     }
 }

@@ -15,7 +15,9 @@ use crate::{
     policy::Quorums,
     proposal::{Approved, ProposedTransfer, Subject, Votes},
     reasons,
-    transfer::{AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferRequest},
+    transfer::{
+        AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferKind, TransferRequest,
+    },
     usage::LateRequests,
     wallet::ActiveWallet,
 };
@@ -159,25 +161,28 @@ pub(super) fn authorized(
         Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
             return ErrorCode::TransferState.refuse(reasons::only_cancellation_signable());
         }
-        // Internal transfers have no individual approval. Instead, a quorum has capped their total
-        // cost.
-        Some(ReturnPurpose::Cpfp { .. }) | None if request.is_automatic() => {
-            decision::check_allowed(state, request)?;
-            // A contract can spend its allowance without being called, so the grant must pass the
-            // same checks as the call.
-            if let Some(call) = decision::calls::granted_call(state, request) {
-                members.push(check_granted_call(state, call, now, valid_at)?);
+        Some(ReturnPurpose::Cpfp { .. }) | None => match &request.kind {
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. } => {
+                delay_s = delay_s.max(check_approval(state, request, now, valid_at)?);
             }
-        }
-        // A batch has no approval of its own. Each member must pass as if it were paid alone.
-        Some(ReturnPurpose::Cpfp { .. }) | None if request.is_batch() => {
-            for withdrawal in request.withdrawals() {
-                members.push(check_member(state, withdrawal.transfer, now, valid_at)?);
+            // A batch has no approval of its own. Each member must pass as if it were paid alone.
+            TransferKind::Batch(withdrawals) => {
+                for withdrawal in withdrawals {
+                    members.push(check_member(state, withdrawal.transfer, now, valid_at)?);
+                }
             }
-        }
-        Some(ReturnPurpose::Cpfp { .. }) | None => {
-            delay_s = delay_s.max(check_approval(state, request, now, valid_at)?);
-        }
+            // These have no individual approval. Instead, a quorum has capped their total cost.
+            TransferKind::Automatic(_, internal) => {
+                decision::check_allowed(state, intent, internal)?;
+                // A contract can spend its allowance without being called, so the grant must pass
+                // the same checks as the call.
+                if let Some(call) = decision::calls::granted_call(state, request) {
+                    members.push(check_granted_call(state, call, now, valid_at)?);
+                }
+            }
+        },
     }
     // A cancellation is paid from what is left of the hold, so it doesn't need the full hold. A
     // batch has no hold: its members' holds were checked above.
@@ -283,7 +288,7 @@ fn check_approval(
     if *intent != request.approved() {
         return ErrorCode::SignerQuorum.refuse(reasons::approval_intent_mismatch());
     }
-    if Some(votes.opened.initiator) != request.initiator {
+    if request.kind.order().is_none_or(|order| order.initiator != votes.opened.initiator) {
         return ErrorCode::SignerQuorum.refuse(reasons::approval_initiator_mismatch());
     }
     if state.governance.in_force()?.suspensions.get(votes.opened.initiator).is_some() {

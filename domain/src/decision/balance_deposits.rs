@@ -90,7 +90,7 @@ fn doubtful_inflow(state: &State, id: TransferId, key: BalanceKey) -> Option<Amo
     let transfer = state.transfer(id);
     let request = &transfer.watched()?.request;
     let intent = &request.intent;
-    let receiver = request.internal.as_ref()?.to;
+    let receiver = request.kind.receiver()?;
     if state.balance_key(receiver, &intent.destination, intent.asset) != Some(key) {
         return None;
     }

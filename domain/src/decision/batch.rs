@@ -52,11 +52,9 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
         reasons::batch_wallet_unsupported(intent.wallet)
     } else if !intent.asset.is_native() || intent.subtract_fee {
         reasons::batch_token_or_subtracted_fee()
-    } else if request.internal.is_some()
-        || state.is_own_address(wallet.network, &intent.destination)
-    {
+    } else if request.is_internal() || state.is_own_address(wallet.network, &intent.destination) {
         reasons::batch_destination_internal()
-    } else if request.batch_role != BatchRole::Alone {
+    } else if request.is_batch() || request.batch_role != BatchRole::Alone {
         reasons::batch_already_attempted()
     } else {
         return Ok(request);
@@ -285,7 +283,7 @@ fn copy_to_member(
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
             .and(holds::post(state, member, paid, fee)?)
-            .and(execution::fulfill(state, member.proposal)),
+            .and(execution::fulfill(state, member.proposal())),
         E::Reverted(_) => {
             let transfer = state.transfer(id);
             let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
@@ -294,12 +292,12 @@ fn copy_to_member(
         E::CanceledOnChain(canceled_on_chain) => {
             event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
                 .and(holds::post(state, member, Amount::ZERO, fee)?)
-                .and(execution::void(state, member.proposal, &reasons::canceled_on_chain())?)
+                .and(execution::void(state, member.proposal(), &reasons::canceled_on_chain())?)
         }
         E::Failed(Failed { reason, .. }) => {
             event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new(), on_chain: None })
                 .and(holds::void(state, &member.intent)?)
-                .and(execution::void(state, member.proposal, reason)?)
+                .and(execution::void(state, member.proposal(), reason)?)
         }
         _ => Events::default(),
     })

@@ -199,7 +199,7 @@ pub(super) fn confirm(
         .and(charge(state, request, paid, fee)?)
         .and(stuck::add_change(state, request.intent.wallet, change, change_txid)?)
         .and(internal_transfers::arrive(state, request, paid, outpoint)?)
-        .and(fulfill(state, request.proposal))
+        .and(fulfill(state, request.proposal()))
         .and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
 
@@ -223,7 +223,7 @@ pub(crate) fn void_all_proposals(
     transfer: &Transfer,
     reason: &Reason,
 ) -> DecisionResult {
-    let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
+    let payment = void(state, transfer.request().and_then(TransferRequest::proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
 

@@ -6,13 +6,12 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ClientId, ErrorCode, Intent, Refusal, State, Stream,
+    ErrorCode, Intent, Refusal, State, Stream,
     freeze::{self, FreezeScope, HaltKeys, HaltRecorded, SignedHalt},
     governance::Role,
     reasons,
-    transfer::{Attempts, ReturnPurpose, TransferRequest},
+    transfer::{Attempts, ReturnPurpose, TransferKind, TransferRequest},
 };
-use uuid::Uuid;
 
 /// Sets a freeze on the authority of a single security officer.
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
@@ -80,19 +79,24 @@ pub fn check_request(
     {
         return state.freezes.check_wallet(request.intent.wallet);
     }
-    // A call to a frozen contract can be canceled, because the revocation of its allowance is
-    // queued behind it.
-    if request.is_call() && returns == Some(ReturnPurpose::Cancellation) {
-        return check_payers(state, &request.intent);
-    }
-    if !request.is_batch() {
-        return check(state, &request.intent);
-    }
-    state.freezes.check(&request.intent, ClientId(Uuid::nil()))?;
+    let withdrawals = match &request.kind {
+        // A call to a frozen contract can be canceled, because the revocation of its allowance is
+        // queued behind it.
+        TransferKind::ContractCall(_) if returns == Some(ReturnPurpose::Cancellation) => {
+            return check_payers(state, &request.intent);
+        }
+        TransferKind::Withdrawal(_)
+        | TransferKind::ContractCall(_)
+        | TransferKind::Refill { .. }
+        | TransferKind::Automatic(..) => return check(state, &request.intent),
+        TransferKind::Batch(withdrawals) => withdrawals,
+    };
+    state.freezes.check_wallet(request.intent.wallet)?;
+    state.freezes.check_destination(&request.intent)?;
     if returns == Some(ReturnPurpose::Cancellation) {
         return Ok(());
     }
-    request.withdrawals().iter().try_for_each(|withdrawal| {
+    withdrawals.iter().try_for_each(|withdrawal| {
         let member = state.request(withdrawal.transfer)?;
         check(state, &member.intent).map_err(|refusal| refusal.for_member(withdrawal.transfer))
     })

@@ -53,7 +53,7 @@ fn charges(
     let uncovered = fee.saturating_sub(request.fee_limit());
     let charge = |account| {
         // An internal transfer's amount stays in our custody, so no account is charged for it.
-        let pays_amount = account == intent.account && request.internal.is_none();
+        let pays_amount = account == intent.account && !request.is_internal();
         let paid = if pays_amount { paid } else { Amount::ZERO };
         let (approved, uncovered) = if account == intent.fee_account {
             (fee.min(intent.max_fee), uncovered)

@@ -48,8 +48,7 @@ impl MaxFeeHeadroom {
         let max_fee = intent.max_fee.saturating_add(Amount::new(1));
         let smallest = MaxFeeRaised { proposal: None, max_fee };
         state.decide_transfer(id, transfer::Command::RaiseMaxFee(smallest))?;
-        let is_rotation =
-            request.internal.as_ref().is_some_and(|internal| internal.rotation.is_some());
+        let is_rotation = request.has_rotation_budget();
         let mut limits = if is_rotation {
             InternalTransferLimits::for_wallet(state, intent.wallet, now)?
         } else {

@@ -17,7 +17,10 @@ use crate::{
     max_internal_transfer_cost,
     policy::GasStation,
     reasons,
-    transfer::{self, ConfirmedTransfer, InternalRequested, InternalTransfer, TransferRequest},
+    transfer::{
+        self, AutomaticTransferKind, ConfirmedTransfer, InternalRequested, InternalTransfer,
+        TransferRequest,
+    },
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
         OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
@@ -154,7 +157,8 @@ pub(super) fn check_budget(
     request: &TransferRequest,
     now: Timestamp,
 ) -> Result<(), Refusal> {
-    let TransferRequest { internal: Some(internal), intent, .. } = request else { return Ok(()) };
+    let Some(internal) = request.kind.automatic() else { return Ok(()) };
+    let intent = &request.intent;
     let (budget, total) = if internal.rotation.is_some() {
         let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
         (limits.budget, limits.total)
@@ -198,7 +202,7 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
 /// Returns whether the transfer moves the excess over a max balance to a colder wallet. Unlike
 /// other internal transfers, it can have change.
 fn is_rebalance(requested: &InternalRequested) -> bool {
-    requested.internal.rotation.is_none() && requested.internal.to != requested.intent.wallet
+    requested.kind() == AutomaticTransferKind::Rebalance
 }
 
 /// Returns whether `path` is where a wallet pools funds that belong to no particular client: a
@@ -334,9 +338,11 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
 
 /// Checks that the rotation or the current policy still allows an internal transfer. Signers call
 /// this before they sign.
-pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
-    let Some(internal) = &request.internal else { return Ok(()) };
-    let intent = &request.intent;
+pub(crate) fn check_allowed(
+    state: &State,
+    intent: &Intent,
+    internal: &InternalTransfer,
+) -> Result<(), Refusal> {
     if internal.rotation.is_some() {
         return state.active_wallet(intent.wallet)?.rotation().map(drop);
     }
@@ -365,9 +371,7 @@ pub(super) fn check_utxos(
     request: &TransferRequest,
     outpoints: &[OutPoint],
 ) -> Result<(), Refusal> {
-    let Some(InternalTransfer { utxos, .. }) =
-        request.internal.as_ref().filter(|_| request.is_automatic())
-    else {
+    let Some(InternalTransfer { utxos, .. }) = request.kind.automatic() else {
         return Ok(());
     };
     let mut spent = outpoints.to_vec();
@@ -377,13 +381,10 @@ pub(super) fn check_utxos(
     if spent == requested { Ok(()) } else { refuse(reasons::internal_transfer_utxos_changed()) }
 }
 
-/// Returns the internal transfer if its destination must be credited. That excludes a
-/// consolidation, whose output is recorded as change, and an allowance, which moves no funds.
-fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTransfer> {
-    request
-        .internal
-        .as_ref()
-        .filter(|internal| !request.is_all_change() && internal.allows.is_none())
+/// Returns the wallet that a confirmed transfer credits. That excludes a consolidation, whose
+/// output is recorded as change, and an allowance, which moves no funds.
+fn credited_wallet(request: &TransferRequest) -> Option<WalletId> {
+    request.kind.receiver().filter(|_| !request.is_all_change() && request.allows().is_none())
 }
 
 /// Credits a confirmed internal transfer to the receiving wallet. Does nothing for other transfers.
@@ -393,7 +394,7 @@ pub(super) fn arrive(
     paid: Amount,
     outpoint: OutPoint,
 ) -> DecisionResult {
-    let Some(InternalTransfer { to, .. }) = arriving_internal_transfer(request) else {
+    let Some(to) = credited_wallet(request) else {
         return Ok(Events::default());
     };
     let from = request.intent.wallet;
@@ -405,8 +406,8 @@ pub(super) fn arrive(
         AssetAmounts::new()
     };
     let transfer_posted =
-        post_transfer(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
-    let wallet = state.active_wallet(*to)?;
+        post_transfer(state, request, to, from, &with_tokens(request, paid, &tokens))?;
+    let wallet = state.active_wallet(to)?;
     let path = wallets::balance_of(wallet, &request.intent.destination)?;
     let funds = if wallet.network.funds().has_utxos() {
         wallet::Command::AddUtxo(Utxo { outpoint, amount: paid, tokens, path })
@@ -415,7 +416,7 @@ pub(super) fn arrive(
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
-    Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
+    Ok(transfer_posted.and(state.decide_wallet(to, funds)?))
 }
 
 /// Returns the paid amount, followed by the tokens that moved in the same UTXOs.
@@ -461,7 +462,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedTransfer) -> DecisionResult
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
     let outpoint = payment.confirmed.outpoint();
-    let Some(InternalTransfer { to, .. }) = arriving_internal_transfer(request) else {
+    let Some(to) = credited_wallet(request) else {
         return Ok(Events::default());
     };
     let tokens = match &payment.spent {
@@ -469,17 +470,17 @@ pub(super) fn undo(state: &State, payment: &ConfirmedTransfer) -> DecisionResult
         Some(SpentFunds::Utxos(_) | SpentFunds::Nonce(_)) | None => AssetAmounts::new(),
     };
     let moved = with_tokens(request, paid, &tokens);
-    let transfer_posted = post_transfer(state, request, request.intent.wallet, *to, &moved)?;
+    let transfer_posted = post_transfer(state, request, request.intent.wallet, to, &moved)?;
     let network = request.intent.network();
     let funds = if network.funds().has_utxos() {
         wallet::Command::RemoveUtxo(outpoint)
     } else {
         let deposit = DepositId::derive(network, outpoint.txid.as_str());
-        let path = wallets::balance_of(state.active_wallet(*to)?, &request.intent.destination)?;
+        let path = wallets::balance_of(state.active_wallet(to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };
-    Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
+    Ok(transfer_posted.and(state.decide_wallet(to, funds)?))
 }
 
 /// Returns whether the on-chain location `locator`, such as `txid:vout`, belongs to one of our

@@ -146,8 +146,8 @@ pub(super) fn follow_finalized(state: &State, id: TransferId) -> DecisionResult 
 /// account can no longer cover all its holds, and for paying out a held deposit that may be frozen.
 pub fn check_issuer_freeze(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let Intent { account, asset, destination, .. } = &request.intent;
-    if let Some(internal) = &request.internal {
-        if frozen_at(state, internal.to, destination, *asset).is_none() {
+    if let Some(to) = request.kind.receiver() {
+        if frozen_at(state, to, destination, *asset).is_none() {
             return Ok(());
         }
         return ErrorCode::Frozen

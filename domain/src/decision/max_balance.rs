@@ -48,7 +48,7 @@ pub fn max_balance_of(
 /// Whether a transfer of the excess from wallet `id` to its colder wallet is already in flight.
 pub fn has_open_rebalance(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
     state.transfers_from(id).any(|(_, request)| {
-        request.internal.as_ref().is_some_and(|internal| internal.to == max_balance.colder)
+        request.kind.receiver() == Some(max_balance.colder)
             && request.intent.asset == max_balance.asset
     })
 }
@@ -83,10 +83,7 @@ pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Resu
 pub fn is_being_refilled(state: &State, id: WalletId, asset: Asset) -> bool {
     let mut open_requests =
         state.open_transfers.iter().filter_map(|id| state.transfers.get(id)?.request());
-    open_requests.any(|request| {
-        let is_refill = request.internal.as_ref().is_some_and(|internal| internal.to == id);
-        is_refill && request.proposal.is_some() && request.intent.asset == asset
-    })
+    open_requests.any(|request| request.refills(id) && request.intent.asset == asset)
 }
 
 /// Decides the server's request to refill wallet `to` from its colder wallet, whose quorum must

@@ -166,7 +166,7 @@ pub(super) fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     // the requirement for the asset that pays the fee.
     let for_transfer = |request: &TransferRequest| {
         let intent = &request.intent;
-        let receiver = request.internal.as_ref().map(|internal| internal.to);
+        let receiver = request.kind.receiver();
         let wallets = receiver.into_iter().chain([intent.wallet]);
         let for_fee = for_wallet(intent.wallet, intent.network().native_asset());
         // A grant or revocation moves no tokens, but determines when they count as a surplus.

@@ -127,7 +127,7 @@ pub(super) fn check_reverted_withdrawal(
 ) -> Result<(), Refusal> {
     let request = &payment.attempts.request;
     // An internal transfer opens or closes a channel, so only its fee has left the node's balance.
-    let paid = if request.internal.is_some() { Amount::ZERO } else { payment.confirmed.paid };
+    let paid = if request.is_internal() { Amount::ZERO } else { payment.confirmed.paid };
     let returned = paid.saturating_add(payment.confirmed.fee);
     check_inflow(state, request.intent.wallet, request.intent.account, returned)
 }

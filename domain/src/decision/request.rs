@@ -19,7 +19,7 @@ use crate::{
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
     reasons,
-    transfer::{self, Requested, TransferRequest},
+    transfer::{self, Requested, TransferOrder, TransferRequest},
     usage::LateRequests,
     wallet::destination_successor,
 };
@@ -149,7 +149,7 @@ pub(super) fn transfer_subject(
     let label = listed.map(|destination| destination.label.clone());
     let successor_address =
         || destination_successor(&state.wallets, intent).map(|_| Label::successor_address());
-    let own_wallet = refilled_wallet(request).map(Label::own_wallet);
+    let own_wallet = request.kind.receiver().map(Label::own_wallet);
     // The allowlist's wildcard `any` matches every address, so our own label must take precedence.
     let is_wildcard = listed.is_some_and(|destination| destination.address.is_any());
     let label = if is_wildcard { successor_address().or(label) } else { label };
@@ -329,11 +329,10 @@ fn recorded_input<'a>(
     intent: &'a Intent,
     request: &'a TransferRequest,
 ) -> Result<RequestInput<'a>, Refusal> {
-    let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
-    else {
+    let Some(&TransferOrder { initiator, client, at, .. }) = request.kind.order() else {
         return ErrorCode::InternalTransfer.refuse(reasons::internal_transfer_outside_policy());
     };
-    let refills = refilled_wallet(request);
+    let refills = request.kind.receiver();
     Ok(RequestInput { intent, refills, initiator, client, at, priced: request.priced.as_ref() })
 }
 
@@ -345,11 +344,6 @@ pub(crate) fn reevaluate(
 ) -> Result<PolicyDecision, Refusal> {
     let policy = state.policy()?;
     evaluate(state, policy, &recorded_input(intent, request)?, None)
-}
-
-/// Returns the receiving wallet if the request is between our own wallets.
-fn refilled_wallet(request: &TransferRequest) -> Option<WalletId> {
-    request.internal.as_ref().map(|internal| internal.to)
 }
 
 /// Like [`reevaluate`], but trusts a signer's own clock rather than the log's timestamps.

@@ -26,7 +26,7 @@ use crate::{
         ScreeningSubject, ScreeningVerdict,
     },
     subjects,
-    transfer::{self, Refused, Transfer, TransferRequest},
+    transfer::{self, Refused, Transfer, TransferOrder, TransferRequest},
 };
 use std::collections::BTreeMap;
 
@@ -168,7 +168,7 @@ fn record(state: &State, result: ScreeningResult) -> DecisionResult {
 /// Refuses if the transfer or deposit is unknown, has ended, or is an internal transfer, which is
 /// never screened.
 fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
-    let is_withdrawal = |id| state.request(id).is_ok_and(|request| request.internal.is_none());
+    let is_withdrawal = |id| state.request(id).is_ok_and(|request| !request.is_internal());
     let reason = match *about {
         ScreeningSubject::Transfer(id) if !is_withdrawal(id) => {
             reasons::transfer_not_screenable(id)
@@ -238,7 +238,7 @@ fn transfer_status(
     now: Timestamp,
 ) -> Result<ScreeningStatus, Refusal> {
     // An internal transfer pays no third party, even one that needs approval, such as a refill.
-    let Some(client) = request.client.filter(|_| request.internal.is_none()) else {
+    let Some(&TransferOrder { client, .. }) = request.kind.payment() else {
         return Ok(ScreeningStatus::Clear);
     };
     let intent = &request.intent;
@@ -452,11 +452,9 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     let transfer = state.transfer(id);
     let (
         Transfer::PendingScreening(_),
-        Some(at),
-        Some(initiator),
-        Some(proposal),
+        Some(&TransferOrder { at, initiator, proposal: Some(proposal), .. }),
         Some(expires_at),
-    ) = (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
+    ) = (transfer, request.kind.order(), request.cleared_until)
     else {
         return transfer.wrong_state();
     };
@@ -476,7 +474,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
 pub fn permanent_refusal(state: &State, id: TransferId) -> Result<Option<Refusal>, Refusal> {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let Some(at) = request.at else { return Ok(None) };
+    let Some(&TransferOrder { at, .. }) = request.kind.order() else { return Ok(None) };
     if let ScreeningStatus::Refused(refusal) = transfer_status(state, request, at)? {
         return Ok(Some(refusal));
     }
@@ -564,7 +562,8 @@ pub(crate) fn quorums(
         }
     }
     if let ScreeningSubject::Transfer(id) = about
-        && let Some(initiator) = state.transfer(*id).request().and_then(|request| request.initiator)
+        && let Some(request) = state.transfer(*id).request()
+        && let Some(&TransferOrder { initiator, .. }) = request.kind.order()
     {
         for part in &mut quorums.0 {
             part.group.remove(&initiator);

@@ -92,7 +92,7 @@ pub(super) fn confirm_cancellation(
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
         .and(add_change(state, request.intent.wallet, change, Some(&transaction))?)
-        .and(void(state, request.proposal, &reasons::canceled_on_chain())?)
+        .and(void(state, request.proposal(), &reasons::canceled_on_chain())?)
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
@@ -112,7 +112,7 @@ pub(super) fn expire_attempts(
     let events = state.decide_transfer(id, transfer::Command::ExpireAttempts(expired))?;
     Ok(events
         .and(release(state, &request.intent)?)
-        .and(void(state, request.proposal, &reasons::all_attempts_expired())?)
+        .and(void(state, request.proposal(), &reasons::all_attempts_expired())?)
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 

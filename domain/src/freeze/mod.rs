@@ -238,10 +238,15 @@ impl Freezes {
     pub fn check(&self, intent: &Intent, client: ClientId) -> Result<(), Refusal> {
         self.check_wallet(intent.wallet)?;
         self.check_client(client)?;
+        self.check_destination(intent)
+    }
+
+    /// Refuses a transfer to a frozen destination.
+    pub(crate) fn check_destination(&self, intent: &Intent) -> Result<(), Refusal> {
         let scope = |address| FreezeScope::Destination { network: intent.network(), address };
         let (first, last) = intent.destination.spender_range().into_inner();
         let candidates = self.by_scope.range(scope(first)..=scope(last)).map(|(scope, _)| scope);
-        self.check_scopes(candidates.filter(|scope| scope.covers(intent, client)))
+        self.check_scopes(candidates.filter(|scope| scope.covers_destination(intent)))
     }
 
     /// Like [`Self::check`], but ignores destination freezes, for a transaction that pays no
@@ -281,10 +286,13 @@ impl FreezeScope {
             Self::Everything => true,
             Self::Wallet(wallet) => *wallet == intent.wallet,
             Self::Client(frozen) => *frozen == client,
-            Self::Destination { network, address } => {
-                *network == intent.network() && address.has_same_spender(&intent.destination)
-            }
+            Self::Destination { .. } => self.covers_destination(intent),
         }
+    }
+
+    fn covers_destination(&self, intent: &Intent) -> bool {
+        let Self::Destination { network, address } = self else { return false };
+        *network == intent.network() && address.has_same_spender(&intent.destination)
     }
 
     /// Returns the reason for refusing a transfer that `freeze` blocks in this scope.

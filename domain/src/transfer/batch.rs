@@ -5,21 +5,19 @@
 //! receives a copy of the batch's events, with its own share of the fee and without the transaction
 //! bytes. The batching rules are in `decision/batch.rs`.
 
-use super::{BatchFormed, Transfer, TransferRequest};
+use super::{BatchFormed, Transfer, TransferKind, TransferRequest};
 use crate::{AccountId, Address, Amount, Refusal, TransferId, reasons};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of members in a batch, chosen to keep its log entries below 200 kB.
 pub const MAX_MEMBERS: usize = 100;
 
-/// How a transfer relates to batching.
+/// A withdrawal's membership in a batch.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum BatchRole {
-    /// The transfer is neither a batch nor a member of one.
+    /// The transfer has never been a member.
     #[default]
     Alone,
-    /// The transfer is a batch that pays these withdrawals.
-    Batch(Vec<BatchWithdrawal>),
     /// The transfer is a member of this batch, and only the batch can pay or end it.
     Member(TransferId),
     /// The transfer's batch was dissolved unsigned. The transfer is never batched again, because it
@@ -50,19 +48,19 @@ impl BatchRole {
 impl From<&BatchFormed> for TransferRequest {
     fn from(formed: &BatchFormed) -> Self {
         let BatchFormed { intent, withdrawals } = formed.clone();
-        Self { batch_role: BatchRole::Batch(withdrawals), ..Self::without_initiator(intent) }
+        Self::new(intent, TransferKind::Batch(withdrawals))
     }
 }
 
 impl TransferRequest {
     /// Returns whether this transfer is a batch, as opposed to a member or a standalone transfer.
     pub const fn is_batch(&self) -> bool {
-        matches!(self.batch_role, BatchRole::Batch(_))
+        matches!(self.kind, TransferKind::Batch(_))
     }
 
     /// Returns the withdrawals that this batch pays, or an empty slice if it is not a batch.
     pub fn withdrawals(&self) -> &[BatchWithdrawal] {
-        if let BatchRole::Batch(withdrawals) = &self.batch_role { withdrawals } else { &[] }
+        if let TransferKind::Batch(withdrawals) = &self.kind { withdrawals } else { &[] }
     }
 }
 

@@ -14,6 +14,7 @@ mod confirmed;
 mod event;
 mod found;
 mod internal;
+mod kind;
 mod paid;
 mod request;
 
@@ -25,6 +26,7 @@ pub use confirmed::ConfirmedTransfer;
 pub use event::*;
 pub use found::SupersededAttempt;
 pub use internal::InternalTransfer;
+pub use kind::{AutomaticTransferKind, TransferKind, TransferOrder};
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 

@@ -1,17 +1,15 @@
 //! [`TransferRequest`]: what a transfer is to pay and how it was authorized.
 //!
 //! It is built from the transfer's first event and carried through every open state, updated when
-//! the transfer is approved, batched or has its max fee raised. An *automatic* transfer is any
-//! internal transfer except a refill: the server starts it without approval. A batch has no
-//! approval of its own either, but is not automatic, because each of its members needs one.
+//! the transfer is approved, batched or has its max fee raised.
 
 use super::{
-    AttemptAuthorized, BatchRole, Canceled, InternalTransfer, Requested, TransferEvent,
+    AttemptAuthorized, BatchRole, Canceled, Requested, TransferEvent, TransferKind,
     attempts::check_fee,
 };
 use crate::{
-    AccountId, Amount, AssetAmounts, ClientId, ErrorCode, Intent, Position, ProposalId, Refusal,
-    Timestamp, UserId, policy::Valuation, reasons,
+    AccountId, Amount, AssetAmounts, ErrorCode, Intent, Position, ProposalId, Refusal, Timestamp,
+    UserId, policy::Valuation, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,16 +22,8 @@ pub struct TransferRequest {
     /// The log entry that requested it. Unlike the ID, this is short and not the server's choice.
     /// [`Position::START`] for a request that isn't in the log yet.
     pub position: Position,
-    /// The user who requested it. `None` for an automatic transfer or a batch.
-    pub initiator: Option<UserId>,
-    /// The proposal on which approvers vote. `None` for an automatic transfer or a batch, and if
-    /// the policy denied the request.
-    pub proposal: Option<ProposalId>,
-    /// When it was requested, by the server's clock. `None` for an automatic transfer or a batch,
-    /// for which no policy rules are evaluated.
-    pub at: Option<Timestamp>,
-    /// The client that owns the paying account. `None` for an automatic transfer or a batch.
-    pub client: Option<ClientId>,
+    /// What it is for, and what authorizes it.
+    pub kind: TransferKind,
     /// The deadline for compliance screening. `None` if the policy requires no screening.
     pub cleared_until: Option<Timestamp>,
     /// Its value at the time of the request, if a price was available.
@@ -48,9 +38,7 @@ pub struct TransferRequest {
     /// if the policy replaced the gas station's between two subsidies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub subsidies: BTreeMap<AccountId, Amount>,
-    /// The details of an internal transfer. `None` for any other transfer.
-    pub internal: Option<InternalTransfer>,
-    /// Whether it is a batch, a member of one, or neither.
+    /// Whether it is or was a member of a batch.
     #[serde(default, skip_serializing_if = "BatchRole::is_unbatched")]
     pub batch_role: BatchRole,
     /// Whether it gets no transaction until a user requests signing.
@@ -59,21 +47,17 @@ pub struct TransferRequest {
 }
 
 impl TransferRequest {
-    /// Creates the request of an automatic transfer or a batch.
-    pub(super) const fn without_initiator(intent: Intent) -> Self {
+    /// Creates an unapproved request without screening, a price or a time lock.
+    pub const fn new(intent: Intent, kind: TransferKind) -> Self {
         Self {
             position: Position::START,
-            initiator: None,
-            proposal: None,
-            at: None,
-            client: None,
+            kind,
             cleared_until: None,
             priced: None,
             delay_s: 0,
             approved_at: None,
             approved_max_fee: intent.max_fee,
             subsidies: BTreeMap::new(),
-            internal: None,
             batch_role: BatchRole::Alone,
             deferred: false,
             intent,
@@ -83,22 +67,22 @@ impl TransferRequest {
     /// Creates the request from its event. `time` is the timestamp of the event's log entry.
     pub fn requested(requested: &Requested, time: Timestamp) -> Self {
         Self {
-            intent: requested.intent.clone(),
-            position: Position::START,
-            initiator: Some(requested.initiator),
-            proposal: requested.proposal,
-            at: Some(time),
-            client: Some(requested.client),
             cleared_until: requested.cleared_until,
             priced: requested.decision.priced.clone(),
             delay_s: requested.decision.delay_s,
-            approved_at: None,
-            approved_max_fee: requested.intent.max_fee,
-            subsidies: BTreeMap::new(),
-            internal: requested.refills.map(InternalTransfer::refill),
-            batch_role: BatchRole::Alone,
-            deferred: false,
+            ..Self::new(requested.intent.clone(), requested.kind(time))
         }
+    }
+
+    /// Returns the proposal on which approvers vote, if the transfer has one.
+    pub fn proposal(&self) -> Option<ProposalId> {
+        self.kind.order()?.proposal
+    }
+
+    /// Returns whether a user requested this as a contract call. An allowance's grant or revocation
+    /// also calls a contract, but is of another kind.
+    pub const fn is_call(&self) -> bool {
+        matches!(self.kind, TransferKind::ContractCall(_))
     }
 
     /// Returns the intent as users approved it, with the original max fee.
@@ -136,8 +120,14 @@ impl TransferRequest {
     /// Returns the accounts that have a hold for the transfer. A batch has holds only for its
     /// subsidies, because each member keeps its own.
     pub(crate) fn accounts_with_holds(&self) -> BTreeSet<AccountId> {
-        let payers = self.intent.payers().into_iter().filter(|_| !self.is_batch());
-        payers.chain(self.subsidies.keys().copied()).collect()
+        let payers = match self.kind {
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Automatic(..) => self.intent.payers(),
+            TransferKind::Batch(_) => BTreeSet::new(),
+        };
+        payers.into_iter().chain(self.subsidies.keys().copied()).collect()
     }
 
     /// Returns when the time lock ends, or `None` if the transfer is not approved yet.
@@ -147,7 +137,7 @@ impl TransferRequest {
 
     /// Decides a cancellation before the first attempt. Only the initiator may cancel.
     pub(super) fn cancel(&self, user: UserId) -> Result<Vec<TransferEvent>, Refusal> {
-        if Some(user) == self.initiator {
+        if self.kind.order().is_some_and(|order| order.initiator == user) {
             Ok(vec![Canceled {}.into()])
         } else {
             ErrorCode::NotTheInitiator.refuse(reasons::transfer_cancel_requires_initiator())

@@ -128,7 +128,7 @@ impl FreeUtxos {
                 let _ = chosen.insert(utxo.clone());
             }
         };
-        if let Some(internal) = request.internal.as_ref().filter(|_| request.is_automatic()) {
+        if let Some(internal) = request.kind.automatic() {
             let requested_utxos = internal.utxos.iter().filter_map(|outpoint| self.get(outpoint));
             requested_utxos.for_each(choose);
             return Ok(chosen);
@@ -217,7 +217,11 @@ impl<'de> Deserialize<'de> for FreeUtxos {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AccountId, AddressPath, AssetAmounts, Intent, Network, TransferId, WalletId};
+    use crate::{
+        AccountId, AddressPath, AssetAmounts, ClientId, Intent, Network, Timestamp, TransferId,
+        UserId, WalletId,
+        transfer::{TransferKind, TransferOrder},
+    };
     use uuid::Uuid;
 
     fn utxo(units: u128) -> Utxo {
@@ -245,23 +249,9 @@ mod tests {
             fee_account: AccountId(id),
             max_fee,
         };
-        TransferRequest {
-            intent,
-            position: crate::Position::START,
-            initiator: None,
-            proposal: None,
-            at: None,
-            client: None,
-            cleared_until: None,
-            priced: None,
-            delay_s: 0,
-            approved_at: None,
-            approved_max_fee: max_fee,
-            subsidies: [].into(),
-            internal: None,
-            batch_role: crate::transfer::BatchRole::Alone,
-            deferred: false,
-        }
+        let (initiator, client) = (UserId(id), ClientId(id));
+        let order = TransferOrder { initiator, client, at: Timestamp::EPOCH, proposal: None };
+        TransferRequest::new(intent, TransferKind::Withdrawal(order))
     }
 
     #[test]

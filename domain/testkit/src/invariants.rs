@@ -76,7 +76,10 @@ impl TestLedger {
         let mut waiting = BTreeSet::new();
         for (id, transfer) in &self.state.transfers {
             if ["pending_screening", "awaiting_approval"].contains(&transfer.name()) {
-                let client = transfer.request().and_then(|request| request.client);
+                let client = transfer
+                    .request()
+                    .and_then(|request| request.kind.order())
+                    .map(|order| order.client);
                 waiting.extend(client.map(|client| (client, *id)));
             }
         }

@@ -42,15 +42,15 @@ fn refusal(
 fn track(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
     let request = ledger.state.transfers[&transfer(n)].request().unwrap();
     let intent = request.intent.clone();
-    let time = request.at.unwrap();
-    let client = request.client.unwrap();
+    let order = request.kind.order().unwrap();
+    let (time, client) = (order.at, order.client);
     let requested = CountedRequest {
         transfer: intent.transfer,
         time,
         wallet: intent.wallet,
         client,
         destination: intent.destination,
-        initiator: request.initiator.unwrap(),
+        initiator: order.initiator,
         network: intent.asset.network(),
         asset: intent.asset,
         amount: intent.amount,

@@ -331,7 +331,8 @@ fn check_signers_view(ledger: &TestLedger) {
             let requested = requested.expect("an authorized transfer has a request");
             approvers.remove(&requested.initiator);
             let decision = &requested.decision;
-            let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
+            let at =
+                ledger.state.transfers[&transfer(n)].request().unwrap().kind.order().unwrap().at;
             let request = (requested.initiator, requested.client, at, decision.priced.as_ref());
             let today =
                 evaluate_policy(&ledger.state, &active_policy(ledger), &requested.intent, request)

@@ -145,7 +145,7 @@ fn spends(ledger: &TestLedger, n: u8) -> Spends {
     let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
     let wallet = ledger.state.wallets[&request.intent.wallet].active().unwrap();
     match &wallet.funds {
-        Funds::Utxos(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
+        Funds::Utxos(_) => Spends::Utxos(request.kind.automatic().unwrap().utxos.clone()),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
     }
 }

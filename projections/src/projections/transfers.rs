@@ -12,7 +12,7 @@ use crate::{
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, Txid,
+    Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, Txid,
     attestation::AttestedFact,
     deposit::BlockRef,
     policy::Valuation,
@@ -20,8 +20,8 @@ use strongroom_domain::{
     reasons,
     transfer::{
         AttemptAuthorized, BatchFormed, Blocked, CanceledOnChain, Confirmed, Failed,
-        FailedTransaction, InternalRequested, Requested, ReturnAuthorized, ReturnPurpose,
-        TransferEvent as E, TransferRequest,
+        FailedTransaction, Requested, ReturnAuthorized, ReturnPurpose, TransferEvent as E,
+        TransferKind, TransferRequest,
     },
 };
 
@@ -328,7 +328,7 @@ fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
             let priced = valuation(rows, intent.asset, intent.amount, logged.time)?;
             let own_columns = json!({
                 "decision": decision, "delay_s": 0, "state": "approved", "approved_at": logged.time,
-                "allows": requested.internal.allows, "type": internal_type(requested),
+                "allows": requested.internal.allows, "type": type_column(&TransferRequest::from(requested).kind),
             });
             rows.insert(joined(common_columns(logged, intent, priced.as_ref()), own_columns))
         }
@@ -393,23 +393,14 @@ fn link_proposal(rows: &Rows<'_>, proposal: ProposalId, opened: &Opened) -> Resu
     }
 }
 
-fn internal_type(requested: &InternalRequested) -> &'static str {
-    let InternalRequested { intent, internal } = requested;
-    let stays = internal.to == intent.wallet;
-    if internal.allows.is_some() {
-        "allowance"
-    } else if intent.network.has_own_node() {
-        "channel"
-    } else if !stays {
-        if internal.rotation.is_some() { "rotation" } else { "rebalance" }
-    } else if TransferRequest::from(requested).is_fan_out() {
-        "fan_out"
-    } else if intent.network.funds().has_utxos() {
-        "consolidation"
-    } else if internal.from == AddressPath::OMNIBUS {
-        "gas_top_up"
-    } else {
-        "sweep"
+/// Returns the value of the column `type`.
+fn type_column(kind: &TransferKind) -> Value {
+    match kind {
+        TransferKind::Withdrawal(_) => json!("withdrawal"),
+        TransferKind::ContractCall(_) => json!("contract_call"),
+        TransferKind::Refill { .. } => json!("rebalance"),
+        TransferKind::Batch(_) => json!("batch"),
+        TransferKind::Automatic(kind, _) => json!(kind),
     }
 }
 
@@ -421,11 +412,7 @@ fn insert_payment(
     let Requested { intent, initiator, decision, .. } = requested;
     let state =
         if requested.cleared_until.is_some() { "pending_screening" } else { "pending_approval" };
-    let transfer_type = match (requested.refills, &intent.call) {
-        (Some(_), _) => "rebalance",
-        (None, Some(_)) => "contract_call",
-        (None, None) => "withdrawal",
-    };
+    let transfer_type = type_column(&requested.kind(logged.time));
     let own_columns = json!({
         "type": transfer_type, "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,

@@ -31,7 +31,7 @@ impl Payment {
                 let request = state.transfers.get(id)?.request()?;
                 let intent = &request.intent;
                 Some(Self {
-                    client: request.client?,
+                    client: request.kind.order()?.client,
                     network: intent.network(),
                     address: intent.destination.clone(),
                     asset: intent.asset,

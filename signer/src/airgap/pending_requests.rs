@@ -123,7 +123,7 @@ fn transfer_requests(
     let possible = signers.iter().filter(may_sign).count().saturating_add(key.cosigners.len());
     let is_possible = possible >= usize::from(key.plan.threshold);
     let has_refused = attempts.refused.contains(&me);
-    let proposal = attempts.request.proposal.and_then(|id| state.proposals.get(&id));
+    let proposal = attempts.request.proposal().and_then(|id| state.proposals.get(&id));
     let ends_at =
         proposal.and_then(|proposal| proposal.votes()).map(|votes| votes.opened.approval_ends_at());
     let has_expired = ends_at.is_some_and(|ends_at| now >= ends_at);

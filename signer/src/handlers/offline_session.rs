@@ -411,12 +411,9 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
     );
     let fee_text = tokens.quantity(fee, native);
     let allowance = allowance.unwrap_or_default();
-    let to_wallet = request
-        .internal
-        .as_ref()
-        .filter(|internal| internal.to != intent.wallet)
-        .map_or_else(String::new, |internal| {
-            format!("To wallet:    {}\n", describe_wallet(state, internal.to))
+    let to_wallet =
+        request.kind.receiver().filter(|to| *to != intent.wallet).map_or_else(String::new, |to| {
+            format!("To wallet:    {}\n", describe_wallet(state, to))
         });
     let text =
         format!("{allowance}{about}{to_wallet}Fee:          {fee_text}\nApproved by:  {approvers}");

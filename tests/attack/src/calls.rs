@@ -131,7 +131,7 @@ impl Heist {
     /// Completes the prerequisites of a call's grant: the approval, the time lock, and an earlier
     /// call's revocation.
     fn prepare_grant(&mut self, call: TransferId) -> Option<()> {
-        self.agree(self.log().state.transfers.get(&call)?.request()?.proposal?);
+        self.agree(self.log().state.transfers.get(&call)?.request()?.proposal()?);
         self.await_release(self.log().state.transfers.get(&call)?.request()?)?;
         if let Some(earlier) = earlier_allowance(&self.log().state, &self.intent_of(call)?) {
             let hostility = std::mem::take(&mut self.hostility);

@@ -42,7 +42,7 @@ impl Heist {
     fn next_step(&mut self, transfer: TransferId) -> Option<()> {
         let log = self.log();
         match log.state.transfers.get(&transfer)? {
-            Transfer::AwaitingApproval(request) => self.agree(request.proposal?),
+            Transfer::AwaitingApproval(request) => self.agree(request.proposal()?),
             Transfer::Approved(request) => {
                 self.await_release(request)?;
                 if request.is_call() && !self.cheats() {
@@ -237,16 +237,16 @@ impl Heist {
         let needed =
             intent.amount.units().checked_add(if intent.subtract_fee { 0 } else { fee })?;
         let utxos = context.active_wallet.funds.utxos().ok()?;
-        let mut inputs: Vec<Utxo> = match (utxos.reserved.get(&intent.transfer), &request.internal)
-        {
-            (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
-            (_, Some(internal)) => internal
-                .utxos
-                .iter()
-                .filter_map(|outpoint| utxos.free.get(outpoint).cloned())
-                .collect(),
-            _ => Vec::new(),
-        };
+        let mut inputs: Vec<Utxo> =
+            match (utxos.reserved.get(&intent.transfer), request.kind.automatic()) {
+                (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
+                (_, Some(internal)) => internal
+                    .utxos
+                    .iter()
+                    .filter_map(|outpoint| utxos.free.get(outpoint).cloned())
+                    .collect(),
+                _ => Vec::new(),
+            };
         // UTXOs that no signed transaction spends come first, so that two withdrawals don't
         // conflict.
         let log = self.log();
@@ -264,7 +264,7 @@ impl Heist {
                 let is_unspent = !self.past.spent.contains(outpoint);
                 (is_unspent, prefers_change && *path == CHANGE)
             });
-            if attempts.is_none() && request.internal.is_none() {
+            if attempts.is_none() && !request.is_internal() {
                 for parent in first {
                     let index = spare.iter().position(|utxo| utxo.outpoint.txid == *parent);
                     inputs.extend(index.map(|index| spare.remove(index).clone()));

@@ -184,10 +184,11 @@ impl RecordedBalances {
             } else {
                 wallet.funds.balance().ok()?.reserved.get(id)?.clone()
             };
-            let internal = attempts.request.internal.as_ref();
-            let receiver = internal.and_then(|internal| {
-                state.balance_key(internal.to, &intent.destination, intent.asset)
-            });
+            let receiver = attempts
+                .request
+                .kind
+                .receiver()
+                .and_then(|to| state.balance_key(to, &intent.destination, intent.asset));
             Some((*id, UnbookedTransfer { attempts: attempts.clone(), reservation, receiver }))
         };
         self.unbooked.extend(state.open_transfers.difference(&self.booked).filter_map(copy));

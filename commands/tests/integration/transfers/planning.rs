@@ -10,7 +10,9 @@ use strongroom_chains::{
 use strongroom_commands::{Bus, CommandError};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, initialized_bus, participants};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::transfer::{AttemptAuthorized, TransferRequest};
+use strongroom_domain::transfer::{
+    AttemptAuthorized, TransferKind, TransferOrder, TransferRequest,
+};
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
     AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State, reasons,
@@ -39,23 +41,9 @@ const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
 
 /// Returns the planner's input for an approved withdrawal.
 fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
-    let request = TransferRequest {
-        intent: intent.clone(),
-        position: strongroom_domain::Position::START,
-        initiator: Some(INITIATOR),
-        proposal: None,
-        at: None,
-        client: None,
-        cleared_until: None,
-        priced: None,
-        delay_s: 0,
-        approved_at: None,
-        approved_max_fee: intent.max_fee,
-        subsidies: [].into(),
-        internal: None,
-        batch_role: strongroom_domain::transfer::BatchRole::Alone,
-        deferred: false,
-    };
+    let client = bus.read(|state| state.accounts[&intent.account].active().unwrap().client);
+    let order = TransferOrder { initiator: INITIATOR, client, at: bus.now(), proposal: None };
+    let request = TransferRequest::new(intent.clone(), TransferKind::Withdrawal(order));
     (bus.read(|state| Payer::from_state(state, &request)).unwrap(), request)
 }
 

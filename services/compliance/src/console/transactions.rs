@@ -75,7 +75,9 @@ pub(super) fn open_transactions(state: &State, client: ClientId) -> Vec<Transact
                 .is_some_and(|payment| payment.client == client);
         };
         let transfer = state.transfers.get(id).filter(|transfer| is_open(transfer));
-        transfer.and_then(|transfer| transfer.request()?.client) == Some(client)
+        transfer
+            .and_then(|transfer| transfer.request()?.kind.order())
+            .is_some_and(|order| order.client == client)
     };
     let tokens = state.tokens();
     let own = open_payments(state, None).filter(is_own).take(MAX_OPEN);

@@ -305,6 +305,10 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
         requested;
     match &wallet.funds {
         Funds::Utxos(utxos) => {
+            // With another source it would count as a sweep, which can be canceled without a quorum.
+            if *from != AddressPath::OMNIBUS {
+                return refuse(reasons::internal_transfer_utxos_invalid());
+            }
             let distinct: BTreeSet<_> = outpoints.iter().collect();
             let free_utxos = distinct.iter().filter_map(|outpoint| utxos.free.get(*outpoint));
             let sum =

@@ -340,6 +340,7 @@ fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
         internal(&|internal| internal.to = LTC_WALLET),
         internal(&|internal| internal.rotation = Some(rotation_proposal(2))),
         internal(&|internal| internal.rotation = None),
+        internal(&|internal| internal.from = AddressPath::deposit(1)),
         internal(&|internal| internal.utxos = vec![free.clone()]),
         internal(&|internal| internal.utxos = Vec::new()),
     ];

@@ -49,6 +49,7 @@ fn is_blocked_by_child(&Replacement { attempts, returns, tx_params }: &Replaceme
     let network = attempts.request.intent.network();
     matches!(returns, Some(ReturnPurpose::Cpfp { .. }))
         && attempts.returns == returns
+        && attempts.signed.is_some()
         && !matches!(tx_params.escalation(), Some(Escalation::Rejected { .. }))
         && planner(network).is_ok_and(|planner| planner.needs_cpfp(network))
 }

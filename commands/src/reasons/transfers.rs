@@ -160,9 +160,9 @@ strongroom_domain::define_reasons! {
         next "If this persists, look up the transaction, because the log doesn't record it as \
          signed";
     own_node_payment_undeliverable() =
-        "the Lightning node can't deliver the transfer",
-        next "Open a channel, or wait. If it stays undeliverable, the transfer ends \
-         automatically";
+        "the Lightning node has so far failed to deliver the transfer",
+        next "Open a channel, or wait. A retry can still succeed, so don't pay in another way until \
+         the transfer has ended, which it does automatically";
     stuck_rejected_by_node(rejection: &str) =
         "the transaction is stuck, because the node rejects it ({rejection})",
         next "Find out why, or propose to cancel the transfer. If another transaction spent its \

@@ -129,12 +129,40 @@ impl<'a> TransferContext<'a> {
         Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
     }
 
-    /// Returns the signed attempt that a CPFP child names as its parent.
-    fn parent(&self, parent: u32) -> Result<&'a AttemptAuthorized, Refusal> {
-        let signed = self.attempts.complete.get(&parent);
-        signed
-            .map(|signed| &signed.authorized)
-            .ok_or_else(|| mismatch(reasons::transaction_parent_unsigned(parent)))
+    /// Returns the ancestors of a CPFP child of `parent`: the payment, and the children in between.
+    fn ancestors(
+        &self,
+        parent: u32,
+    ) -> Result<(&'a AttemptAuthorized, impl Iterator<Item = &'a AttemptAuthorized>), Refusal> {
+        let package = self.attempts.package(parent).into_iter().flatten();
+        let mut package = package.map(|signed| &signed.authorized);
+        let unsigned = || mismatch(reasons::transaction_parent_unsigned(parent));
+        Ok((package.next().ok_or_else(unsigned)?, package))
+    }
+
+    /// Checks the package that ends in the current attempt, a CPFP child of `parent`. Returns its
+    /// total fee, and the funds that its payment spends.
+    fn check_package(
+        &self,
+        parent: u32,
+    ) -> Result<(Amount, BTreeMap<ConflictKey, Amount>), Refusal> {
+        let (payment, children) = self.ancestors(parent)?;
+        let decoded = self.decode(payment)?;
+        self.check_payment(&decoded, payment)?;
+        let DecodedTx { mut cost, mut change, takes, .. } = decoded;
+        for child in children.chain([&self.attempts.current]) {
+            let child = self.decode(child)?;
+            if child.takes != change {
+                return Err(mismatch(reasons::transaction_cpfp_inputs_mismatch()));
+            }
+            if !child.payments.is_empty() {
+                return Err(mismatch(reasons::transaction_must_return_funds()));
+            }
+            let sum = cost.checked_add(child.cost);
+            cost = sum.ok_or_else(|| mismatch(reasons::amount_overflow()))?;
+            change = child.change;
+        }
+        Ok((cost, takes))
     }
 
     /// Checks that a transaction makes the approved payment and no other.
@@ -189,7 +217,7 @@ impl<'a> TransferContext<'a> {
                 continue;
             }
             let root = match returns {
-                Some(ReturnPurpose::Cpfp { parent }) => self.parent(parent)?,
+                Some(ReturnPurpose::Cpfp { parent }) => self.ancestors(parent)?.0,
                 Some(ReturnPurpose::Cancellation) | None => other,
             };
             let other_conflict_set = ConflictSet::from(self.decode(root)?);
@@ -372,25 +400,16 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     }
     check_change_outputs(attempts, &decoded)?;
     // Determine the worst-case cost and the funds spent. A CPFP child is
-    // evaluated together with its parent, because it can't confirm alone.
+    // evaluated together with its ancestors, because it can't confirm alone.
     let (cost, takes) = match attempts.returns {
-        Some(ReturnPurpose::Cpfp { parent }) => {
-            let parent_attempt = context.parent(parent)?;
-            let parent_payment = context.decode(parent_attempt)?;
-            context.check_payment(&parent_payment, parent_attempt)?;
-            if decoded.takes != parent_payment.change {
-                return Err(mismatch(reasons::transaction_cpfp_inputs_mismatch()));
-            }
-            let cost = attempt.fee.checked_add(parent_payment.cost);
-            (cost, parent_payment.takes)
-        }
-        Some(ReturnPurpose::Cancellation) => (Some(attempt.fee), without_cost(decoded.takes)),
-        None => (Some(attempt.fee), decoded.takes),
+        Some(ReturnPurpose::Cpfp { parent }) => context.check_package(parent)?,
+        Some(ReturnPurpose::Cancellation) => (attempt.fee, without_cost(decoded.takes)),
+        None => (attempt.fee, decoded.takes),
     };
     // The fee limit covers all attempts together, including the cost of failed ones.
     let max_fee = attempts.request.fee_limit();
     let lost = context.fees_lost_before(attempt.attempt)?;
-    let total_cost = cost.and_then(|cost| cost.checked_add(lost));
+    let total_cost = cost.checked_add(lost);
     if total_cost.is_none_or(|cost| cost > max_fee) {
         let cost = total_cost.unwrap_or(attempt.fee);
         return Err(mismatch(reasons::transaction_above_max_fee(native(cost), native(max_fee))));
@@ -500,7 +519,7 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
             family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(invalid)?;
             check_arrival(&context, &payment.signed, confirmed.vout)?;
         }
-        check_change(&context, confirmed.cpfp.unwrap_or(confirmed.attempt), change)
+        check_change(&context, confirmed.last_attempt(), change)
     } else {
         Ok(())
     }

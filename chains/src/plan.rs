@@ -104,12 +104,12 @@ pub trait Planner: ChainFamily {
         false
     }
 
-    /// Like [`Self::is_underpriced`], for the combined fee rate of a CPFP child and its parent.
+    /// Like [`Self::is_underpriced`], for the combined fee rate of unsigned transactions that
+    /// confirm together, such as a CPFP child and its ancestors.
     fn is_package_underpriced(
         &self,
         _network: Network,
-        _parent: &Bytes,
-        _child: &Bytes,
+        _package: &[&Bytes],
         _tx_params: &TxParams,
     ) -> Option<bool> {
         None

@@ -15,7 +15,7 @@
 use crate::{
     AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId,
     attestation::{Attestations, AttestedFact},
-    decision, reasons,
+    reasons,
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{Funds, OutPoint, Utxo, Wallet, tokens_in},
 };
@@ -69,10 +69,10 @@ impl<'a> ConfirmedTransaction<'a> {
         event: &TransferEvent,
         wallets: &'a BTreeMap<WalletId, Wallet>,
     ) -> Option<Self> {
-        let (attempt, cpfp, paid, fee) = if let TransferEvent::Confirmed(confirmed) = event {
-            (confirmed.attempt, confirmed.cpfp, confirmed.paid, confirmed.fee)
+        let (attempt, paid, fee) = if let TransferEvent::Confirmed(confirmed) = event {
+            (confirmed.last_attempt(), confirmed.paid, confirmed.fee)
         } else if let TransferEvent::CanceledOnChain(canceled_on_chain) = event {
-            (canceled_on_chain.attempt, None, Amount::ZERO, canceled_on_chain.fee)
+            (canceled_on_chain.attempt, Amount::ZERO, canceled_on_chain.fee)
         } else {
             return None;
         };
@@ -120,7 +120,7 @@ impl<'a> ConfirmedTransaction<'a> {
             [(account, outcome)].into()
         };
         Some(Self {
-            transaction: decision::transaction_with_change(transfer, attempt, cpfp)?,
+            transaction: attempts.txid(attempt)?,
             spent: spent.chain(signed).collect(),
             wallet,
             accounts,

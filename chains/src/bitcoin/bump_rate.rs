@@ -1,15 +1,14 @@
 //! Chooses the fee rate of a replacement, cancellation or CPFP child.
 
-use super::{BitcoinTxParams, Chain, FeeBump, SatPerKvb, UnsignedTx, multisig};
+use super::{
+    BitcoinTxParams, Chain, FeeBump, SatPerKvb, UnsignedTx, multisig, replace::package_rate,
+};
 use crate::{Escalation, PlanError, PlannedTx, StuckTransfer, TxParams};
 use strongroom_domain::{
     Amount, Bytes,
-    transfer::{AttemptAuthorized, Attempts, ReturnPurpose},
+    transfer::{Attempts, ReturnPurpose},
 };
 
-/// Where nodes reject replacements, a CPFP child can't be bumped. So it raises its parent's fee rate
-/// at least this many times, as far as the max fee allows.
-const ONLY_CHILD_FACTOR: u64 = 10;
 const UNLIMITED: Amount = Amount::new(u128::MAX);
 
 /// Prices the next attempt of `stuck`, and has `build` create its transaction.
@@ -24,21 +23,6 @@ pub(super) fn plan_bump(
     let market = SatPerKvb(per_kvb.max(floor_per_kvb));
     let rate = target_rate(chain, stuck, market, escalation);
     let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
-    let parent = parent(stuck.attempts, stuck.returns);
-    if let Some(parent) = parent.filter(|_| !chain.rbf)
-        && stuck.attempts.cpfp_children(parent.attempt).next().is_none()
-        && let Some(paid) = fee_rate(chain, &parent.unsigned)
-    {
-        // A child that pays too little would make a higher max fee useless, so it waits for one.
-        let enough = if paid < market { market } else { rate };
-        let child = build(FeeBump { rate: enough, max_fee: UNLIMITED, ..bump })?;
-        let needed = child.fee.saturating_add(parent.fee);
-        if needed > stuck.max_fee {
-            return Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee));
-        }
-        let with_headroom = SatPerKvb(paid.0.saturating_mul(ONLY_CHILD_FACTOR));
-        return build(FeeBump { rate: rate.max(with_headroom), ..bump });
-    }
     let planned = build(bump);
     if !matches!(planned, Err(PlanError::AboveMaxFee(_))) {
         return planned;
@@ -53,8 +37,11 @@ pub(super) fn plan_bump(
     }
     // If this fails too, a higher max fee won't help.
     let unlimited = build(FeeBump { max_fee: UNLIMITED, ..bump })?;
-    let parent_fee = parent.map_or(Amount::ZERO, |paid| paid.fee);
-    let needed = unlimited.fee.saturating_add(parent_fee);
+    let ancestor_fee = match stuck.returns {
+        Some(ReturnPurpose::Cpfp { parent }) => stuck.attempts.package_fee(parent)?,
+        Some(ReturnPurpose::Cancellation) | None => Amount::ZERO,
+    };
+    let needed = unlimited.fee.saturating_add(ancestor_fee);
     Err(PlanError::above_max_fee(chain.network, needed, stuck.max_fee))
 }
 
@@ -75,19 +62,28 @@ fn target_rate(
     if matches!(stuck.returns, Some(ReturnPurpose::Cpfp { .. })) { current } else { market }
 }
 
-/// Returns the current attempt's fee rate. A CPFP child counts together with its parent.
+/// Returns the current attempt's fee rate. A CPFP child counts together with its ancestors.
 fn current_rate(chain: &'static Chain, attempts: &Attempts) -> Option<SatPerKvb> {
-    let parse = |attempt: &AttemptAuthorized| UnsignedTx::parse(chain, attempt.unsigned.as_slice());
-    match parent(attempts, attempts.returns) {
-        Some(payment) => parse(payment).ok()?.package_rate(&parse(&attempts.current).ok()?),
-        None => fee_rate(chain, &attempts.current.unsigned),
-    }
+    let current = &attempts.current.unsigned;
+    let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns else {
+        return fee_rate(chain, current);
+    };
+    let mut package = parse_package(chain, attempts, parent).ok()?;
+    package.push(UnsignedTx::parse(chain, current.as_slice()).ok()?);
+    package_rate(&package)
 }
 
-/// Returns the payment that `returns` names as a CPFP child's parent.
-fn parent(attempts: &Attempts, returns: Option<ReturnPurpose>) -> Option<&AttemptAuthorized> {
-    let Some(ReturnPurpose::Cpfp { parent }) = returns else { return None };
-    attempts.complete.get(&parent).map(|signed| &signed.authorized)
+/// Parses a signed attempt and its ancestors, with the payment first.
+pub(super) fn parse_package(
+    chain: &'static Chain,
+    attempts: &Attempts,
+    attempt: u32,
+) -> Result<Vec<UnsignedTx>, PlanError> {
+    let package = attempts.package(attempt).map_err(|refusal| PlanError::NotYet(refusal.reason))?;
+    let unsigned = package.iter().map(|signed| signed.authorized.unsigned.as_slice());
+    unsigned
+        .map(|raw| UnsignedTx::parse(chain, raw).map_err(PlanError::replacement_failed))
+        .collect()
 }
 
 /// Returns the fee rate of any wallet's unsigned transaction.

@@ -9,10 +9,12 @@ use super::{
     Bitcoin, BuildError, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT,
     Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
     WeightUnits, build, build_batch,
-    bump_rate::{fee_rate, plan_bump},
+    bump_rate::{fee_rate, parse_package, plan_bump},
     cancel, cash, cpfp, fan_out, fee,
     multisig::{self, ScriptType},
-    replace, select,
+    replace,
+    replace::package_rate,
+    select,
     selection::check_bumpable,
     weight_with,
 };
@@ -164,13 +166,12 @@ impl Planner for Bitcoin {
     fn is_package_underpriced(
         &self,
         network: Network,
-        parent: &Bytes,
-        child: &Bytes,
+        package: &[&Bytes],
         tx_params: &crate::TxParams,
     ) -> Option<bool> {
         let chain = Chain::for_network(network).ok()?;
-        let parse = |unsigned: &Bytes| UnsignedTx::parse(chain, unsigned.as_slice()).ok();
-        let rate = parse(parent)?.package_rate(&parse(child)?)?;
+        let parse = |unsigned: &&Bytes| UnsignedTx::parse(chain, unsigned.as_slice()).ok();
+        let rate = package_rate(&package.iter().map(parse).collect::<Option<Vec<_>>>()?)?;
         Some(rate < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
@@ -379,19 +380,17 @@ fn bump_single_key(
             cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)
         }
         Some(ReturnPurpose::Cpfp { parent }) => {
-            let signed = stuck.attempts.complete.get(&parent);
-            let signed = signed
-                .ok_or_else(|| PlanError::NotYet(reasons::transaction_parent_unsigned(parent)))?;
+            let ancestors = parse_package(chain, stuck.attempts, parent)?;
             // The child conflicts only with earlier children of this parent, so it needs to beat
             // only their fees.
             let last_child =
                 stuck.attempts.cpfp_children(parent).last().map(|child| &child.authorized);
             let bump = FeeBump { replaced: last_child.map(|child| child.fee), ..bump };
-            let parent = parse(&signed.authorized)?;
-            let rate =
-                last_child.map(parse).transpose()?.and_then(|child| parent.package_rate(&child));
-            let rate = rate.or_else(|| parent.rate());
-            cpfp(&parent, owns, CHANGE, key_of(chain, context.key), bumped(bump, rate))
+            let outbid = last_child.map_or(parent, |child| child.attempt);
+            let rate = package_rate(&parse_package(chain, stuck.attempts, outbid)?);
+            let increase = if ancestors.len() > 1 { CHAINED_INCREASE } else { MIN_INCREASE };
+            let bump = bumped_by(increase, bump, rate);
+            cpfp(&ancestors, owns, CHANGE, key_of(chain, context.key), bump)
         }
     };
     let unsigned = unsigned.map_err(|error| fee_bump_error(chain.network, error))?;
@@ -452,10 +451,18 @@ fn fee_bump_error(network: Network, error: FeeBumpError) -> PlanError {
 /// The minimum fee rate increase, in percent. A smaller bump isn't worth another signing round.
 const MIN_INCREASE: u64 = 25;
 
+/// The same for the child of a child. Mempools take chains of only 25 transactions, and by doubling
+/// the rate, a chain reaches its max fee long before that.
+const CHAINED_INCREASE: u64 = 100;
+
 /// Returns `market` with its rate raised to at least [`MIN_INCREASE`] percent above `earlier_rate`.
 fn bumped(market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
+    bumped_by(MIN_INCREASE, market, earlier_rate)
+}
+
+fn bumped_by(percent: u64, market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
     let earlier = earlier_rate.map_or(0, |rate| rate.0);
-    let raised = earlier.saturating_add(earlier.saturating_mul(MIN_INCREASE) / 100);
+    let raised = earlier.saturating_add(earlier.saturating_mul(percent) / 100);
     FeeBump { rate: market.rate.max(SatPerKvb(raised)), ..market }
 }
 

@@ -3,7 +3,7 @@
 //! - [`replace`]: the same payment at a higher fee (RBF, BIP 125). The increase comes out of the
 //!   change, or out of the payment if the fee is subtracted from the amount.
 //! - [`cancel`]: double-spends the payment's inputs back to the wallet.
-//! - [`cpfp`]: spends the payment's change back to the wallet, with a fee that pays for both.
+//! - [`cpfp`]: spends the change back to the wallet, with a fee that also pays for its ancestors.
 
 use super::{
     BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Ownership, SatPerKvb,
@@ -98,12 +98,6 @@ impl UnsignedTx {
     /// Returns the fee rate that the transaction will have once signed.
     pub fn rate(&self) -> Option<SatPerKvb> {
         rate(self.weight()?, self.fee().ok()?)
-    }
-
-    /// Returns the combined fee rate of this transaction and its CPFP `child`.
-    pub(super) fn package_rate(&self, child: &Self) -> Option<SatPerKvb> {
-        let weight = WeightUnits(self.weight()?.0.checked_add(child.weight()?.0)?);
-        rate(weight, self.fee().ok()?.checked_add(child.fee().ok()?)?)
     }
 
     /// Returns the index, address path and value of the change output, if there is one.
@@ -228,17 +222,33 @@ pub fn cancel<K: Into<SpendCondition>>(
     return_to_wallet(chain, utxos, change, &key_of, fee)
 }
 
-/// Builds a CPFP child that spends `parent`'s change and brings the package up to the target fee
-/// rate. The max fee applies to the sum of both fees.
+/// Returns the total weight and fee of several transactions. `None` on overflow.
+fn totals(package: &[UnsignedTx]) -> Option<(WeightUnits, Amount)> {
+    package.iter().try_fold((WeightUnits(0), Amount::ZERO), |(weight, fee), unsigned| {
+        let weight = WeightUnits(weight.0.checked_add(unsigned.weight()?.0)?);
+        Some((weight, fee.checked_add(unsigned.fee().ok()?)?))
+    })
+}
+
+/// Returns the combined fee rate of transactions that confirm together.
+pub(super) fn package_rate(package: &[UnsignedTx]) -> Option<SatPerKvb> {
+    totals(package).and_then(|(weight, fee)| rate(weight, fee))
+}
+
+/// Builds a CPFP child that spends the change of the last of its `ancestors`, and brings the package
+/// up to the target fee rate. The max fee applies to the sum of all their fees.
 pub fn cpfp<K: Into<SpendCondition>>(
-    parent: &UnsignedTx,
+    ancestors: &[UnsignedTx],
     owns: Ownership<'_>,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
     bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
+    let parent = ancestors.last().ok_or(FeeBumpError::OutOfRange)?;
     let chain = parent.chain();
-    let parent_fee = sats(parent.fee()?)?;
+    let (ancestor_weight, ancestor_fee) = totals(ancestors).ok_or(FeeBumpError::OutOfRange)?;
+    let ancestor_rate = rate(ancestor_weight, ancestor_fee).ok_or(FeeBumpError::OutOfRange)?;
+    let ancestor_fee = sats(ancestor_fee)?;
     let Some((change_index, path, value)) = parent.change(owns) else {
         // Without change, a child has nothing to spend.
         return Err(no_change(0, 1));
@@ -247,18 +257,20 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let outpoint = OutPoint { txid: parent.id(), vout };
     let utxo = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
     let cpfp_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
-    let total_weight = parent.weight().and_then(|size| size.0.checked_add(cpfp_weight.0));
-    let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
+    let total_weight = ancestor_weight.0.checked_add(cpfp_weight.0);
+    let total_weight = WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
     // Nodes require the relay fee for the child's own size, plus the fee of any earlier child that
     // it replaces.
     let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bump.replaced.map_or(Ok(0), sats)?;
     let min = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
+    // The transfer waits for its last child, so one with a lower fee rate would only delay it.
+    let min = min.max(fee(cpfp_weight, ancestor_rate).ok_or(FeeBumpError::OutOfRange)?);
     let fee_at_rate =
-        fee(total_weight, bump.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
-    let max = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
+        fee(total_weight, bump.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(ancestor_fee);
+    let max = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(ancestor_fee);
     if min > max {
-        let min = min.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
+        let min = min.checked_add(ancestor_fee).ok_or(FeeBumpError::OutOfRange)?;
         return Err(FeeBumpError::AboveMaxFee {
             min: Amount::new(min.into()),
             max_fee: bump.max_fee,

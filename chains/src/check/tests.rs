@@ -1106,7 +1106,7 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
     let cpfp_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bump| {
         cpfp(
-            parent,
+            std::slice::from_ref(parent),
             &|a| withdrawal.wallet_context().path_of(a),
             CHANGE,
             |path| withdrawal.key_at(path),
@@ -1168,6 +1168,37 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.max_fee = second.fee().unwrap();
     refused(judge_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
+}
+
+#[test]
+fn a_chain_of_cpfp_children_shares_one_max_fee() {
+    let network = Network::LITECOIN_REGTEST;
+    let chain = bitcoin::Chain::for_network(network).unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    let mut package = vec![withdrawal.spend(chain, &withdrawal.intent, &utxos())];
+    withdrawal.verify_attempt(package[0].to_bytes()).unwrap();
+    for (parent, rate) in [(1, 4_000), (2, 6_000)] {
+        withdrawal.sign();
+        let bump = FeeBump { rate: SatPerKvb(rate), max_fee: sats(MAX_FEE), replaced: None };
+        let owns = |address: &_| withdrawal.wallet_context().path_of(address);
+        let child = cpfp(&package, &owns, CHANGE, |path| withdrawal.key_at(path), bump).unwrap();
+        let attempt = withdrawal.attempt(child.to_bytes());
+        withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent }, attempt });
+        let uses = withdrawal.check().unwrap().conflict_set.uses;
+        assert!(uses.iter().eq(&withdrawal.conflict_keys(&package[0])));
+        package.push(child);
+    }
+    let total: u128 = package.iter().map(|unsigned| unsigned.fee().unwrap().units()).sum();
+    let mut check_as = |parent, max_fee| {
+        let Transfer::Signing(attempts) = &mut withdrawal.transfer else { panic!("not signing") };
+        attempts.returns = Some(ReturnPurpose::Cpfp { parent });
+        attempts.request.intent.max_fee = Amount::new(max_fee);
+        withdrawal.check()
+    };
+    check_as(2, total).unwrap();
+    refused(check_as(2, total - 1), ErrorCode::SignerIntentMismatch);
+    // Naming the payment as its parent would hide the first child's fee.
+    refused(check_as(1, total), ErrorCode::SignerIntentMismatch);
 }
 
 /// Signs `hash` with the private key of [`KEY`], using an RFC 6979 nonce and low `s`.

@@ -150,9 +150,6 @@ strongroom_domain::define_reasons! {
     speed_up_pending() =
         "the fee bump of the last speed-up is still pending",
         next "Wait for that attempt, and then speed it up again if necessary";
-    speed_up_after_cpfp() =
-        "the node has rejected a replacement, and the transaction already has a CPFP child",
-        next "Wait. If it doesn't confirm, the server tries to bump the child's fee";
     awaiting_transaction_expiry(expires_at: Timestamp) =
         "waiting for an earlier transaction to expire at {expires_at}";
     expired_attempt_on_chain(attempt: u32, txid: &Txid) =
@@ -174,10 +171,6 @@ strongroom_domain::define_reasons! {
     sweep_rejected_by_node(rejection: &str) =
         "the node rejects the sweep ({rejection})",
         next "If this persists, check reconciliation for a shortfall, or propose to cancel it";
-    stuck_with_only_child(network: Network) =
-        "the transaction is stuck despite its CPFP child, which {network} nodes don't replace at \
-         any fee",
-        next "Wait for lower fees. If the node evicts the transaction, the server offers more";
     stuck_behind_mempool_conflict() =
         "the node rejects the latest attempt at any fee, because of other transactions in its \
          mempool",

@@ -2,29 +2,54 @@
 //!
 //! RBF is cheaper, so it comes first. But a replacement must also outbid the payment's descendants,
 //! so a payee that spends its output *pins* the payment, and some nodes accept no replacements at
-//! all. A child is unaffected by either.
+//! all. A child is unaffected by either. It is bumped by replacement too, or on a network without
+//! RBF, by a child of its own.
 
 use super::{
     SHORT_WAIT, TransferScratch, Transfers,
+    escalate::Stall,
     watch::{Watching, brief_status},
 };
 use crate::reasons;
 use crate::worker::{Next, StepError};
-use strongroom_chains::{TransferContext, planner};
+use strongroom_chains::{Escalation, TransferContext, planner};
 use strongroom_domain::{
     TransferId,
     transfer::{Attempts, ReturnPurpose, SignedAttempt, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, RejectionReason, TransactionStatus};
 
-/// A payment that has confirmed while none of its CPFP children is in a block.
+/// A payment that has confirmed while its last CPFP child is in no block.
 pub(super) struct PendingChild {
-    /// The payment's attempt number.
-    pub(super) parent: u32,
-    /// Why the node rejects the newest child, if it accepts none.
-    pub(super) rejection: Option<BroadcastRejection>,
-    /// Whether the newest attempt has waited too long for inclusion.
-    pub(super) is_stuck: bool,
+    /// The last attempt of the package that is in a block.
+    pub(super) mined: u32,
+    /// The outcome of rebroadcasting its descendants.
+    pub(super) relayed: RelayedChildren,
+    /// The chain's height.
+    pub(super) tip: u64,
+}
+
+/// How much of a chain of CPFP children the node has accepted.
+#[derive(Default)]
+pub(super) struct RelayedChildren {
+    /// The last child that it has.
+    pub(super) accepted: Option<u32>,
+    /// The newest child that would continue the chain, if it rejects all of them, and why.
+    pub(super) rejected: Option<(u32, BroadcastRejection)>,
+}
+
+/// Returns the purpose of a fee bump of the current attempt, which is in the mempool.
+pub(super) fn next_bump(attempts: &Attempts) -> Option<ReturnPurpose> {
+    let current = attempts.complete.get(&attempts.current.attempt);
+    current.map_or(attempts.returns, |current| bump_of(attempts, current))
+}
+
+fn bump_of(attempts: &Attempts, pending: &SignedAttempt) -> Option<ReturnPurpose> {
+    let network = attempts.request.intent.network();
+    if pending.is_cpfp() && planner(network).is_ok_and(|planner| planner.needs_cpfp(network)) {
+        return Some(ReturnPurpose::Cpfp { parent: pending.authorized.attempt });
+    }
+    pending.returns
 }
 
 /// Returns the signed payments before the current attempt, newest first.
@@ -51,9 +76,16 @@ impl Transfers {
             return Ok(Some(next));
         }
         if attempts.returns.is_some() {
-            if let Some(next) =
-                self.escalate_rejected(attempts, attempts.returns, rejection).await?
-            {
+            // If the node rejects an ancestor, it is that one that must be replaced.
+            let ancestor = watching
+                .rejected_child
+                .take()
+                .filter(|(child, _)| attempts.is_in_package(*child, attempts.current.attempt));
+            let (returns, rejection) = match &ancestor {
+                Some((child, rejection)) => (attempts.signed_attempt(*child)?.returns, rejection),
+                None => (attempts.returns, rejection),
+            };
+            if let Some(next) = self.escalate_rejected(attempts, returns, rejection).await? {
                 return Ok(Some(next));
             }
             return self.rejected(id, attempts, rejection).await.map(Some);
@@ -89,7 +121,7 @@ impl Transfers {
         self.replace(id, attempts, Some(child)).await.map(Some)
     }
 
-    /// Returns to RBF if the current attempt is a child whose parent has left the mempool. Returns
+    /// Returns to RBF if the current attempt is a child whose payment has left the mempool. Returns
     /// `None` for any other attempt.
     pub(super) async fn continue_without_child(
         &self,
@@ -100,14 +132,16 @@ impl Transfers {
         let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns else { return Ok(None) };
         let pending = match self.known_payment(attempts, watching).await? {
             Some((_, TransactionStatus::InBlock(_))) => None,
-            Some((payment, _)) if payment.authorized.attempt == parent => return Ok(None),
+            Some((payment, _)) if attempts.is_in_package(payment.authorized.attempt, parent) => {
+                return Ok(None);
+            }
             Some((payment, _)) => Some(payment),
-            // The next lookup rebroadcasts it.
+            // The node may only have restarted, so the package is rebroadcast before it is given up.
+            None if watching.forget_mempool() => None,
             None => earlier_payments(attempts).first().copied(),
         };
         if let Some(payment) = pending
-            && (attempts.is_bump_requested()
-                || self.is_underpriced_alone(attempts, payment).await?)
+            && (attempts.is_bump_requested() || self.are_underpriced(attempts, &[payment]).await?)
         {
             return self.replace(id, attempts, None).await.map(Some);
         }
@@ -123,32 +157,41 @@ impl Transfers {
         pending: PendingChild,
         scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
-        let PendingChild { parent, rejection, is_stuck } = pending;
-        let returns = Some(ReturnPurpose::Cpfp { parent });
+        let PendingChild { mined, relayed: RelayedChildren { accepted, rejected }, tip } = pending;
         // Signers sign no child for a transfer that is being canceled.
         if let Some(attempts) = transfer.attempts()
             && !attempts.is_cancellation_decided()
+            && let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted)
         {
+            let child = attempts.signed_attempt(last)?;
+            let returns = if rejected.is_some() { child.returns } else { bump_of(attempts, child) };
             if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
                 if let Some(wait) = self.blocked(transfer) {
                     return Ok(Next::Wait(wait));
                 }
                 return self.sign(id, attempts, scratch).await;
             }
-            if let Some(rejection) = &rejection
+            if let Some((_, rejection)) = &rejected
                 && let Some(next) = self.escalate_rejected(attempts, returns, rejection).await?
             {
                 return Ok(next);
             }
-            let newest = attempts.cpfp_children(parent).last();
-            if let Some(child) = newest
-                && (is_stuck || rejection.is_some() || attempts.is_bump_requested())
-                && self.is_underpriced_alone(attempts, child).await?
+            let mut unconfirmed = attempts.package(last)?;
+            unconfirmed.retain(|signed| signed.authorized.attempt > mined);
+            let watching = &mut scratch.watching;
+            let is_stuck = self.is_stuck(tip, watching) || rejected.is_some();
+            if (attempts.is_bump_requested() && self.can_replace(attempts, returns).await?)
+                || (is_stuck && self.are_underpriced(attempts, &unconfirmed).await?)
             {
                 return self.replace(id, attempts, returns).await;
             }
+            let is_stalled = is_stuck && rejected.is_none();
+            watching.stall = is_stalled.then(|| Stall::observe(watching.stall, last, tip));
+            if watching.stall.is_some_and(|stall| self.should_escalate(attempts, &stall, tip)) {
+                return self.replace_with(id, attempts, returns, Some(Escalation::Stalled)).await;
+            }
         }
-        if let Some(rejection) = rejection {
+        if let Some((_, rejection)) = rejected {
             let reason = reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
             return Err(StepError::Failed(reason));
         }
@@ -172,17 +215,5 @@ impl Transfers {
             }
         }
         Ok(None)
-    }
-
-    /// Returns whether `attempt` pays less than the market rate, without a parent or a child.
-    async fn is_underpriced_alone(
-        &self,
-        attempts: &Attempts,
-        attempt: &SignedAttempt,
-    ) -> Result<bool, StepError> {
-        let network = attempts.request.intent.network();
-        let tx_params = self.replacement_params(attempts).await?;
-        let unsigned = &attempt.authorized.unsigned;
-        Ok(planner(network)?.is_underpriced(network, unsigned, &tx_params) == Some(true))
     }
 }

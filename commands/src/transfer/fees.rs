@@ -4,7 +4,7 @@
 //! Subsidies come from a limited daily budget, so the server grants them sparingly: in nonce order,
 //! at no more than medium priority, and only if the result can confirm.
 
-use super::Transfers;
+use super::{Transfers, cpfp::next_bump};
 use crate::{
     CommandError,
     lookup::active_wallet,
@@ -149,7 +149,7 @@ impl Transfers {
         // An unaffordable bump deserves an alert only if the transaction is underpriced.
         if is_requested
             && planner(network)?.can_speed_up(network)
-            && self.can_replace(attempts, attempts.returns).await?
+            && self.can_replace(attempts, next_bump(attempts)).await?
         {
             return Ok(true);
         }

@@ -20,26 +20,18 @@ pub(super) fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<
     })
 }
 
-/// Returns whether attempt `number` of the kind `returns` is a fee bump that conflicts with another
-/// attempt of the kind `kept`.
-fn displaces(number: u32, returns: Option<ReturnPurpose>, kept: Option<ReturnPurpose>) -> bool {
-    match returns {
-        None => kept != Some(ReturnPurpose::Cpfp { parent: number }),
-        Some(ReturnPurpose::Cpfp { .. }) => returns == kept,
-        Some(ReturnPurpose::Cancellation) => false,
-    }
-}
-
 impl Transfers {
     /// Returns whether rebroadcasting `attempt` could invalidate another transfer, which spends an
     /// output of the attempt that a reorg has reverted.
     pub(super) fn endangers_spender(&self, attempts: &Attempts, attempt: &SignedAttempt) -> bool {
         let spent = self.bus.read(|state| spent_output(state, attempts).cloned());
         let Some(OutPoint { txid, .. }) = spent else { return false };
+        // Any fee bump outside its package conflicts with it.
         attempt.signed.transaction != txid
-            && attempts.complete.values().any(|kept| {
+            && attempt.returns != Some(ReturnPurpose::Cancellation)
+            && attempts.complete.iter().any(|(number, kept)| {
                 kept.signed.transaction == txid
-                    && displaces(attempt.authorized.attempt, attempt.returns, kept.returns)
+                    && !attempts.is_in_package(attempt.authorized.attempt, *number)
             })
     }
 
@@ -70,20 +62,5 @@ impl Transfers {
             inputs.find(|input| utxos.gone.contains(*input)).map(reasons::awaiting_reverted_input)
         })?;
         Some(Next::Wait(self.wait(self.settings.look_every, reason)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_spent_output_rules_out_other_fee_bumps_but_not_its_parent_or_a_cancellation() {
-        let child = Some(ReturnPurpose::Cpfp { parent: 1 });
-        assert!(displaces(2, None, None));
-        assert!(displaces(2, None, child));
-        assert!(displaces(4, child, child));
-        assert!(!displaces(1, None, child));
-        assert!(!displaces(2, Some(ReturnPurpose::Cancellation), None));
     }
 }

@@ -8,6 +8,7 @@
 
 use super::{
     Transfers,
+    cpfp::next_bump,
     escalate::Stall,
     fees::Replacement,
     wait_for_key,
@@ -24,7 +25,9 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, KeyScheme},
     needs_cancellation,
-    transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
+    transfer::{
+        AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, SignedAttempt, Transfer,
+    },
 };
 use strongroom_rpc::{PendingReason, TransactionStatus};
 
@@ -42,16 +45,6 @@ pub(super) fn must_be_canceled(state: &State, transfer: &Transfer) -> bool {
 pub(super) fn leaves_gap(state: &State, id: TransferId, attempts: &Attempts) -> bool {
     let active_wallet = active_wallet(state, attempts.request.intent.wallet);
     active_wallet.is_ok_and(|active_wallet| active_wallet.funds.leaves_gap(id))
-}
-
-/// Returns whether `replacement` would replace a pending CPFP child, on a network without RBF.
-fn is_blocked_by_child(&Replacement { attempts, returns, tx_params }: &Replacement<'_>) -> bool {
-    let network = attempts.request.intent.network();
-    matches!(returns, Some(ReturnPurpose::Cpfp { .. }))
-        && attempts.returns == returns
-        && attempts.signed.is_some()
-        && !matches!(tx_params.escalation(), Some(Escalation::Rejected { .. }))
-        && planner(network).is_ok_and(|planner| planner.needs_cpfp(network))
 }
 
 impl Transfers {
@@ -87,7 +80,7 @@ impl Transfers {
                     watching.stall.is_some_and(|stall| self.should_escalate(attempts, &stall, tip));
                 if needs_bump || escalates {
                     let escalation = escalates.then_some(Escalation::Stalled);
-                    return self.replace_with(id, attempts, attempts.returns, escalation).await;
+                    return self.replace_with(id, attempts, next_bump(attempts), escalation).await;
                 }
                 let cache = &mut watching.failure;
                 if let Some(next) = self.failed_while_pending(attempts, cache).await {
@@ -202,9 +195,6 @@ impl Transfers {
         let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
-            Err(PlanError::AboveMaxFee(_)) if is_blocked_by_child(&replacement) => {
-                return Ok(self.alert(reasons::stuck_with_only_child(network), Role::Initiator));
-            }
             Err(plan_error) => return self.not_replaced(id, attempts, plan_error).await,
         };
         // Without this simulation, signers would keep signing attempts that the node then rejects.
@@ -310,21 +300,27 @@ impl Transfers {
     }
 
     /// Returns whether the newest signed attempt pays less than the market rate. A CPFP child
-    /// counts together with its parent.
+    /// counts together with its ancestors.
     pub(super) async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
-        let network = attempts.request.intent.network();
-        let family = planner(network)?;
-        let tx_params = self.replacement_params(attempts).await?;
         // After a reorg, the current attempt may be one that was never signed.
-        let Some(newest) = attempts.complete.values().next_back() else { return Ok(false) };
-        let current = &newest.authorized.unsigned;
-        let is_underpriced = if let Some(ReturnPurpose::Cpfp { parent }) = newest.returns
-            && let Some(parent) = attempts.complete.get(&parent)
-        {
-            family.is_package_underpriced(network, &parent.authorized.unsigned, current, &tx_params)
-        } else {
-            family.is_underpriced(network, current, &tx_params)
+        let Some((&number, newest)) = attempts.complete.last_key_value() else { return Ok(false) };
+        let package = if newest.is_cpfp() { attempts.package(number)? } else { vec![newest] };
+        self.are_underpriced(attempts, &package).await
+    }
+
+    /// Returns whether the attempts of `package` together pay less than the market rate.
+    pub(super) async fn are_underpriced(
+        &self,
+        attempts: &Attempts,
+        package: &[&SignedAttempt],
+    ) -> Result<bool, StepError> {
+        let network = attempts.request.intent.network();
+        let tx_params = self.replacement_params(attempts).await?;
+        let package: Vec<_> = package.iter().map(|signed| &signed.authorized.unsigned).collect();
+        let is_underpriced = match package.as_slice() {
+            [only] => planner(network)?.is_underpriced(network, only, &tx_params),
+            package => planner(network)?.is_package_underpriced(network, package, &tx_params),
         };
-        Ok(is_underpriced.unwrap_or(false))
+        Ok(is_underpriced == Some(true))
     }
 }

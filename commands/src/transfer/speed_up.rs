@@ -2,7 +2,8 @@
 //! it knows neither fees nor transactions.
 
 use super::{
-    Transfers, fees::Replacement, max_fee::suggest_raise, plan::is_multisig, reorg::spent_output,
+    Transfers, cpfp::next_bump, fees::Replacement, max_fee::suggest_raise, plan::is_multisig,
+    reorg::spent_output,
 };
 use crate::{
     Bus, ChainNodes, CommandError, lookup, reasons,
@@ -64,17 +65,14 @@ fn check_wait(waiting: Waiting, awaits_broadcast: bool) -> Result<(), Refusal> {
 
 fn check_attempts(state: &State, attempts: &Attempts) -> Result<(), Refusal> {
     let key = lookup::key(state, attempts.current.key)?.existing()?;
-    let lacks_cpfp =
-        is_multisig(key) || attempts.request.intent.subtract_fee || attempts.returns.is_some();
+    let cancels = attempts.returns == Some(ReturnPurpose::Cancellation);
+    let lacks_cpfp = is_multisig(key) || attempts.request.intent.subtract_fee || cancels;
     let network = attempts.request.intent.network();
     let reason = if !planner(network).is_ok_and(|planner| planner.can_speed_up(network)) {
         reasons::speed_up_unsupported(network)
-    } else if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
-        reasons::speed_up_after_cpfp()
     } else if lacks_cpfp && planner(network).is_ok_and(|planner| planner.needs_cpfp(network)) {
         reasons::speed_up_needs_cpfp(network)
-    } else if let Some(utxo) = spent_output(state, attempts).filter(|_| attempts.returns.is_none())
-    {
+    } else if let Some(utxo) = spent_output(state, attempts).filter(|_| !cancels) {
         reasons::speed_up_impossible(reasons::stuck_output_spent(utxo))
     } else {
         return Ok(());
@@ -84,7 +82,7 @@ fn check_attempts(state: &State, attempts: &Attempts) -> Result<(), Refusal> {
 
 fn check_bump(state: &State, attempts: &Attempts, tx_params: &TxParams) -> Result<(), Refusal> {
     let request = &attempts.request;
-    let bump = Replacement { attempts, returns: attempts.returns, tx_params };
+    let bump = Replacement { attempts, returns: next_bump(attempts), tx_params };
     let Err(error) = bump.plan(state, request.fee_limit()) else { return Ok(()) };
     if let PlanError::AboveMaxFee(shortfall) = &error
         && let Some(reason) =

@@ -20,7 +20,7 @@ pub(super) use locate::brief_status;
 use self::locate::{Lookup, Tracking};
 use super::{
     SHORT_WAIT, Transfers,
-    cpfp::PendingChild,
+    cpfp::{PendingChild, RelayedChildren},
     escalate::Stall,
     failure::FailureCache,
     submit::{Transaction, searchable, submit},
@@ -68,6 +68,8 @@ pub(super) struct Watching {
     wait_start: Option<WaitStart>,
     /// The node's last rejection for a reason other than expiry.
     last_rejection: Option<RememberedRejection>,
+    /// The CPFP child that the node rejected in the last rebroadcast, and why.
+    pub(super) rejected_child: Option<(u32, BroadcastRejection)>,
     pub(super) failure: FailureCache,
     /// Set while the current attempt is stuck although it pays the market fee and is next in line.
     pub(super) stall: Option<Stall>,
@@ -99,12 +101,19 @@ impl Watching {
         self.seen_in_mempool(tip);
         self.wait_start = None;
         self.last_rejection = None;
+        self.rejected_child = None;
     }
 
     /// Notes that the mempool has an attempt. Rejections still count, because it may be an earlier
     /// attempt while the node rejects the newest.
     fn seen_in_mempool(&mut self, tip: BlockRef) {
         self.in_mempool = Some((tip, Instant::now()));
+    }
+
+    /// Makes the next step look up the attempts again. Returns whether one was thought to be in the
+    /// mempool.
+    pub(super) fn forget_mempool(&mut self) -> bool {
+        self.in_mempool.take().is_some()
     }
 
     /// Returns the rejection if the node has rejected this payment and the previous attempt for the
@@ -298,9 +307,12 @@ impl Transfers {
         if let Some(next) = self.failed_in_block(node, attempts, &mut watching.failure).await {
             return next;
         }
-        let confirmed_height = watching.confirmed_height;
+        Next::Wait(self.await_confirmations(watching.confirmed_height))
+    }
+
+    fn await_confirmations(&self, confirmed_height: u64) -> StateReason {
         let reason = reasons::awaiting_confirmations(confirmed_height);
-        Next::Wait(self.wait(self.settings.look_every, reason).block(confirmed_height))
+        self.wait(self.settings.look_every, reason).block(confirmed_height)
     }
 
     /// Returns whether the newest attempt has waited too long for inclusion.
@@ -363,11 +375,15 @@ impl ChainLook<'_> {
             self.recover(submitted, &lookup, watching).await?
         };
         // The node may have lost the child. If it rejects them all, the parent can still confirm.
-        if matches!(on_chain, OnChain::InMempool { .. })
-            && !self.attempts.is_cancellation_decided()
-            && let Err(error) = self.submit_newest_child(cpfp_children, watching).await
+        if matches!(on_chain, OnChain::InMempool { .. }) && !self.attempts.is_cancellation_decided()
         {
-            tracing::warn!(transfer = %self.id, ?error, "can't rebroadcast the CPFP child");
+            let payments = submitted.iter().map(|signed| signed.authorized.attempt).collect();
+            match self.submit_children(payments, cpfp_children, watching).await {
+                Ok(relayed) => watching.rejected_child = relayed.rejected,
+                Err(error) => {
+                    tracing::warn!(transfer = %self.id, ?error, "can't rebroadcast a CPFP child");
+                }
+            }
         }
         Ok(on_chain)
     }
@@ -385,7 +401,7 @@ impl ChainLook<'_> {
             Finality::Confirmed(block) => {
                 watching.confirmed_height = 0;
                 if let Some(pending) = self.pending_child(attempt, watching).await? {
-                    return Ok(OnChain::ChildPending(pending));
+                    return Ok(pending);
                 }
                 let transaction = self.transaction(attempt, watching);
                 let losers = LosingAttempts::new(self.attempts, &transaction.signed.id);
@@ -410,25 +426,33 @@ impl ChainLook<'_> {
         }
     }
 
-    /// Submits CPFP children, newest first, until the node has one. Otherwise returns why it
-    /// rejected the newest.
-    async fn submit_newest_child(
+    /// Submits the `children` of any of `parents`, newest first, until the node has one. Then does
+    /// the same with that one's children, and so on.
+    async fn submit_children(
         &self,
+        mut parents: Vec<u32>,
         children: &[&SignedAttempt],
         watching: &mut Watching,
-    ) -> Result<Option<BroadcastRejection>, StepError> {
-        let mut newest_rejection = None;
-        for child in children.iter().rev() {
-            if self.is_withheld(child) {
-                continue;
+    ) -> Result<RelayedChildren, StepError> {
+        let mut relayed = RelayedChildren::default();
+        while !parents.is_empty() {
+            let generation = std::mem::take(&mut parents);
+            for child in children.iter().rev() {
+                let is_next = child.parent().is_some_and(|parent| generation.contains(&parent));
+                if !is_next || self.is_withheld(child) {
+                    continue;
+                }
+                let number = child.authorized.attempt;
+                let Some(rejection) = submit(self.node, &self.transaction(child, watching)).await?
+                else {
+                    relayed = RelayedChildren { accepted: Some(number), rejected: None };
+                    parents.push(number);
+                    break;
+                };
+                relayed.rejected.get_or_insert((number, rejection));
             }
-            let Some(rejection) = submit(self.node, &self.transaction(child, watching)).await?
-            else {
-                return Ok(None);
-            };
-            newest_rejection.get_or_insert(rejection);
         }
-        Ok(newest_rejection)
+        Ok(relayed)
     }
 
     fn transaction(&self, attempt: &SignedAttempt, watching: &mut Watching) -> Transaction {
@@ -508,27 +532,36 @@ impl ChainLook<'_> {
         self.transfers.execute(command).await
     }
 
-    /// Rebroadcasts a confirmed payment's CPFP child. Returns `None` if it has no child, or if one
-    /// is in a block.
+    /// Rebroadcasts a confirmed payment's CPFP children. Returns `None` if it has none, or if a whole
+    /// package is confirmed.
     async fn pending_child(
         &self,
         payment: &SignedAttempt,
         watching: &mut Watching,
-    ) -> Result<Option<PendingChild>, StepError> {
-        let parent = payment.authorized.attempt;
-        let children: Vec<_> = self.attempts.cpfp_children(parent).collect();
-        if children.is_empty() {
-            return Ok(None);
-        }
-        let rejection = self.submit_newest_child(&children, watching).await?;
-        for &child in children.iter().rev() {
-            let (status, _) = self.status(child, watching).await?;
-            if !matches!(status, Finality::InMempool | Finality::Missing) {
-                return Ok(None);
+    ) -> Result<Option<OnChain>, StepError> {
+        let signed: Vec<_> = self.attempts.complete.values().collect();
+        let mut mined = payment.authorized.attempt;
+        let mut wait = None;
+        'generations: loop {
+            let children: Vec<_> = self.attempts.cpfp_children(mined).collect();
+            if children.is_empty() {
+                return Ok(wait.map(|wait| OnChain::Over(Next::Wait(wait))));
             }
+            let relayed = self.submit_children(vec![mined], &signed, watching).await?;
+            for &child in children.iter().rev() {
+                match self.status(child, watching).await?.0 {
+                    Finality::InMempool | Finality::Missing => continue,
+                    Finality::InBlock { confirmed_height } => {
+                        wait = Some(self.transfers.await_confirmations(confirmed_height));
+                    }
+                    Finality::Confirmed(_) => {}
+                }
+                mined = child.authorized.attempt;
+                continue 'generations;
+            }
+            let pending = PendingChild { mined, relayed, tip: self.tip.height };
+            return Ok(Some(OnChain::ChildPending(pending)));
         }
-        let is_stuck = self.transfers.is_stuck(self.tip.height, watching);
-        Ok(Some(PendingChild { parent, rejection, is_stuck }))
     }
 
     /// Returns the command that records a confirmed payment, or `None` while its CPFP child isn't
@@ -539,9 +572,13 @@ impl ChainLook<'_> {
         watching: &mut Watching,
     ) -> Result<Option<Command>, StepError> {
         let mut cpfp = None;
-        let children: Vec<_> = self.attempts.cpfp_children(payment.number()).collect();
-        // A child's fee is part of the payment's cost, so the payment waits until its child is
-        // confirmed.
+        let mut children: Vec<_> = self.attempts.complete.values().collect();
+        children.retain(|last| {
+            last.is_cpfp()
+                && self.attempts.completes_package(payment.number(), last.authorized.attempt)
+        });
+        // Children's fees are part of the payment's cost, so the payment waits until the last one
+        // is confirmed.
         for &attempt in children.iter().rev() {
             if let (Finality::Confirmed(block), transaction) =
                 self.status(attempt, watching).await?
@@ -553,11 +590,10 @@ impl ChainLook<'_> {
         if cpfp.is_none() && !children.is_empty() {
             return Ok(None);
         }
-        let mut fee = payment.cost();
-        if let Some(cpfp) = &cpfp {
-            let sum = fee.checked_add(cpfp.cost());
-            fee = sum.ok_or_else(|| StepError::Failed(reasons::amount_overflow()))?;
-        }
+        let mut fee = match &cpfp {
+            Some(last) => self.attempts.package_fee(last.number())?,
+            None => payment.cost(),
+        };
         // A channel's peer can insist on a higher fee for closing it. The rest becomes a
         // discrepancy.
         if self.attempts.request.intent.network().has_own_node() {
@@ -573,7 +609,7 @@ impl ChainLook<'_> {
             paid: paid?,
             fee: self.bookable(fee),
         };
-        // A child spends the payment's change, so only the child's own change is left.
+        // Each child spends its parent's change, so only the last one's is left.
         let cpfp_or_payment = cpfp.as_ref().unwrap_or(payment);
         let change =
             self.change(self.attempts.request.intent.wallet, &cpfp_or_payment.transaction)?;

@@ -192,7 +192,8 @@ pub(super) fn confirm(
     let paid = confirmed.paid;
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
-    let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.cpfp);
+    let change_txid =
+        transfer.watched().and_then(|attempts| attempts.txid(confirmed.last_attempt()));
     let reason = &reasons::confirmed_before_cancellation();
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events

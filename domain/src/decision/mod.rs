@@ -85,7 +85,6 @@ pub use screening::{
     screening_status,
 };
 pub use signers::{check_builds, check_trusted};
-pub(crate) use stuck::transaction_with_change;
 pub use subsidy::{SubsidyHeadroom, can_subsidize, needs_cancellation};
 pub(crate) use tiers::check_air_gaps;
 pub(crate) use wallets::{balance_of, check_quorum_order};

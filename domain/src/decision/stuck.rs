@@ -16,10 +16,7 @@ use crate::{
     Amount, ErrorCode, ProposalId, Refusal, State, Timestamp, TransferId, Txid, UserId, WalletId,
     governance::Role,
     reasons,
-    transfer::{
-        self, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose, SignedAttempt,
-        Transfer,
-    },
+    transfer::{self, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose, Transfer},
     wallet::{self, Utxo},
 };
 use std::collections::BTreeSet;
@@ -142,16 +139,4 @@ pub(super) fn add_change(
         state.decide_wallet(id, wallet::Command::AddUtxo(utxo))
     };
     change.into_iter().map(add).collect()
-}
-
-/// Returns the ID of the transaction that holds a confirmed payment's change: the CPFP child if
-/// there is one, otherwise the payment.
-pub(crate) fn transaction_with_change(
-    transfer: &Transfer,
-    attempt: u32,
-    cpfp: Option<u32>,
-) -> Option<&Txid> {
-    let complete = &transfer.watched()?.complete;
-    let signed: &SignedAttempt = complete.get(&cpfp.unwrap_or(attempt))?;
-    Some(&signed.signed.transaction)
 }

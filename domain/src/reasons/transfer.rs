@@ -59,7 +59,7 @@ crate::define_reasons! {
         "the fee is subtracted from the amount, so it can be bumped only by replacement (RBF), \
          not by CPFP";
     cpfp_fee_too_low() =
-        "a new CPFP child must pay a higher fee than the one that it replaces";
+        "a new CPFP child must pay a fee, and more than any child that it replaces";
     attempt_not_signed(attempt: u32) =
         "attempt {attempt} has not been signed";
     attempt_does_not_pay_destination(attempt: u32) =
@@ -67,7 +67,7 @@ crate::define_reasons! {
     confirmed_amount_mismatch(expected: AssetAmount, reported: AssetAmount) =
         "the confirmation reports {reported}, but the transfer sends {expected}";
     confirmed_cpfp_mismatch() =
-        "the confirmation must identify the signed CPFP child that was confirmed with the \
+        "the confirmation must identify the last CPFP child that was confirmed with the \
          transaction";
     confirmed_fee_too_high(fee: AssetAmount, authorized: AssetAmount) =
         "the confirmation reports a fee of {fee}, but at most {authorized} was authorized";

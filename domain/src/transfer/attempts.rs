@@ -4,7 +4,7 @@
 //! An *attempt* is one authorized transaction. It is either a *payment* to the destination,
 //! including a fee bump by replacement (RBF), or a *return*, which sends everything back to the
 //! wallet. A return is a cancellation, which conflicts with the payment, or a CPFP child, which
-//! adds to its fee.
+//! adds to its fee. A child spends the change of the payment, or of an earlier child.
 //!
 //! Any attempt that was ever signed may confirm, so all of them are kept. Signers ensure that at
 //! most one payment among them can take effect. `Transfer::decide` delegates to this module once a
@@ -165,10 +165,52 @@ impl Attempts {
         ErrorCode::AttemptState.refuse(reasons::attempt_not_current(self.current.attempt, attempt))
     }
 
+    /// Returns the txid of an attempt, if it is signed.
+    pub(crate) fn txid(&self, attempt: u32) -> Option<&Txid> {
+        self.complete.get(&attempt).map(|complete| &complete.signed.transaction)
+    }
+
     /// Returns the signed CPFP children of an attempt.
     pub fn cpfp_children(&self, attempt: u32) -> impl Iterator<Item = &SignedAttempt> {
         let cpfp = Some(ReturnPurpose::Cpfp { parent: attempt });
         self.complete.values().filter(move |signed| signed.returns == cpfp)
+    }
+
+    /// Returns a signed attempt and the ancestors that it can't confirm without: the payment first,
+    /// and then each CPFP child after its parent.
+    ///
+    /// # Errors
+    ///
+    /// Refused unless all of them are signed, and the first is a payment.
+    pub fn package(&self, mut attempt: u32) -> Result<Vec<&SignedAttempt>, Refusal> {
+        let mut package = Vec::new();
+        loop {
+            let signed = self.signed_attempt(attempt)?;
+            let Some(parent) = signed.parent().filter(|parent| *parent < attempt) else { break };
+            package.push(signed);
+            attempt = parent;
+        }
+        package.push(self.payment(attempt)?);
+        package.reverse();
+        Ok(package)
+    }
+
+    /// Returns the total fee of [`Self::package`].
+    pub fn package_fee(&self, attempt: u32) -> Result<Amount, Refusal> {
+        let fees = self.package(attempt)?.into_iter().map(|signed| signed.authorized.fee);
+        Ok(fees.fold(Amount::ZERO, Amount::saturating_add))
+    }
+
+    /// Returns whether `ancestor` is in the [package](Self::package) of `attempt`.
+    pub fn is_in_package(&self, ancestor: u32, attempt: u32) -> bool {
+        let mut package = self.package(attempt).into_iter().flatten();
+        package.any(|signed| signed.authorized.attempt == ancestor)
+    }
+
+    /// Returns whether `payment` can be recorded as confirmed with the package that ends in `last`.
+    /// A signed child of `last` would stay valid, and could still spend the change.
+    pub fn completes_package(&self, payment: u32, last: u32) -> bool {
+        self.is_in_package(payment, last) && self.cpfp_children(last).next().is_none()
     }
 
     /// Returns the highest fee among the signed attempts that conflict with each other, which
@@ -381,11 +423,9 @@ impl Attempts {
             }
             ReturnPurpose::Cpfp { parent } => {
                 self.check_payable()?;
-                let total_fee = fee.checked_add(self.payment(parent)?.authorized.fee);
-                let total_fee = total_fee.unwrap_or(Amount::MAX);
-                check_fee(&self.request, total_fee)?;
+                check_fee(&self.request, fee.saturating_add(self.package_fee(parent)?))?;
                 let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
-                if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
+                if fee <= highest_fee.unwrap_or(Amount::ZERO) {
                     return ErrorCode::AttemptState.refuse(reasons::cpfp_fee_too_low());
                 }
             }
@@ -406,7 +446,8 @@ impl Attempts {
         ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum())
     }
 
-    pub(crate) fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
+    /// Returns an attempt by its number, refusing one that isn't fully signed.
+    pub fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
         let not_signed =
             || Refusal::new(ErrorCode::AttemptState, reasons::attempt_not_signed(attempt));
         self.complete.get(&attempt).ok_or_else(not_signed)
@@ -437,12 +478,13 @@ impl Attempts {
             ));
         }
         check_cost(&self.request, confirmed.fee)?;
-        let cpfp = self.cpfp_children(confirmed.attempt);
-        let cpfp = cpfp.filter(|cpfp| Some(cpfp.authorized.attempt) == confirmed.cpfp).last();
-        if cpfp.is_none() && (confirmed.cpfp.is_some() || self.has_cpfp(confirmed.attempt)) {
+        let last = confirmed.last_attempt();
+        if confirmed.cpfp == Some(confirmed.attempt)
+            || !self.completes_package(confirmed.attempt, last)
+        {
             return ErrorCode::AttemptState.refuse(reasons::confirmed_cpfp_mismatch());
         }
-        let cpfp_fee = cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee);
+        let cpfp_fee = self.package_fee(last)?.saturating_sub(payment.authorized.fee);
         let max_cost = self.max_cost(payment).saturating_add(cpfp_fee);
         if confirmed.fee > max_cost {
             let fee_asset = self.request.intent.network().native_asset();
@@ -462,10 +504,6 @@ impl Attempts {
         }
         let fees = self.complete.values().map(|signed| signed.authorized.fee);
         fees.fold(Amount::ZERO, Amount::saturating_add).min(self.request.fee_limit())
-    }
-
-    fn has_cpfp(&self, attempt: u32) -> bool {
-        self.cpfp_children(attempt).next().is_some()
     }
 
     /// Records that a cancellation is final on chain.
@@ -495,7 +533,15 @@ impl SignedAttempt {
     /// Returns whether this is a CPFP child, which spends another attempt's change and so doesn't
     /// conflict with it.
     pub const fn is_cpfp(&self) -> bool {
-        matches!(self.returns, Some(ReturnPurpose::Cpfp { .. }))
+        self.parent().is_some()
+    }
+
+    /// Returns the number of the attempt whose change it spends, if it is a CPFP child.
+    pub const fn parent(&self) -> Option<u32> {
+        match self.returns {
+            Some(ReturnPurpose::Cpfp { parent }) => Some(parent),
+            Some(ReturnPurpose::Cancellation) | None => None,
+        }
     }
 }
 

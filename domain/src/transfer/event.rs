@@ -221,7 +221,7 @@ events! {
     pub struct Confirmed = "transfer.confirmed" {
         /// The number of the confirmed attempt.
         pub attempt: u32,
-        /// The attempt number of its CPFP child, if one confirmed too.
+        /// The attempt number of the last CPFP child that confirmed with it, if any.
         pub cpfp: Option<u32>,
         /// The ID of the confirmed transaction.
         pub transaction: Txid,
@@ -233,7 +233,7 @@ events! {
         pub block: BlockRef,
         /// The amount that the destination received.
         pub paid: Amount,
-        /// The network fee, including those of the CPFP child and of attempts that failed in a block.
+        /// The network fee, including those of CPFP children and of attempts that failed in a block.
         pub fee: Amount,
     }
 
@@ -321,12 +321,17 @@ pub enum ReturnPurpose {
     /// Child pays for parent: speeds up a signed attempt whose fee is too low by spending its
     /// change.
     Cpfp {
-        /// The attempt number of the parent.
+        /// The attempt number of the parent: a payment, or an earlier child.
         parent: u32,
     },
 }
 
 impl Confirmed {
+    /// Returns the attempt that holds the change: the last CPFP child, or else the payment.
+    pub fn last_attempt(&self) -> u32 {
+        self.cpfp.unwrap_or(self.attempt)
+    }
+
     /// Returns the output that our receiving wallet gets. Meaningful only for an internal transfer.
     pub fn outpoint(&self) -> OutPoint {
         OutPoint { txid: self.transaction.clone(), vout: self.vout }

@@ -245,9 +245,9 @@ impl Heist {
                 let Some(Transfer::Confirmed(paid)) = state.transfers.get(&id) else {
                     return false;
                 };
-                let Confirmed { attempt, cpfp, transaction, block, fee, .. } = &paid.confirmed;
-                let parts = [Some(attempt), cpfp.as_ref()].into_iter().flatten();
-                let parts = parts.filter_map(|number| paid.attempts.complete.get(number));
+                let Confirmed { transaction, block, fee, .. } = &paid.confirmed;
+                let parts =
+                    paid.attempts.package(paid.confirmed.last_attempt()).into_iter().flatten();
                 let parts =
                     parts.filter(|part| self.past.mined.contains_key(&part.signed.transaction));
                 let mined = self.past.mined.get(transaction);

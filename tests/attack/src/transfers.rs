@@ -480,13 +480,13 @@ impl Heist {
         let odds = if attempts.request.allows().is_some() { 10 } else { 3 };
         let reverts =
             if is_true { !self.cast.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
-        let (payment, cpfp) = match last.returns {
-            Some(ReturnPurpose::Cpfp { parent }) => (attempts.complete.get(&parent)?, Some(last)),
-            _ => (last, None),
-        };
+        let package = attempts.package(last.signed.attempt).unwrap_or_else(|_| vec![last]);
+        let (payment, children) = package.split_first()?;
         if is_true {
             self.mine(attempts, &payment.authorized, reverts)?;
-            cpfp.map_or(Some(()), |child| self.mine(attempts, &child.authorized, false))?;
+            for child in children {
+                self.mine(attempts, &child.authorized, false)?;
+            }
         }
         let mined = self.past.mined.get(&payment.signed.transaction);
         let block = mined.map_or_else(block, |mined| mined.at.clone());
@@ -494,10 +494,7 @@ impl Heist {
         let change = self.reported_change(intent, &last.signed, is_true)?;
         let attempt = payment.signed.attempt;
         let transaction = payment.signed.transaction.clone();
-        let fee = payment
-            .authorized
-            .fee
-            .checked_add(cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee))?;
+        let fee = Amount::new(package.iter().map(|part| part.authorized.fee.units()).sum());
         Some(if last.returns == Some(ReturnPurpose::Cancellation) {
             Command::ConfirmCancellation {
                 transfer,
@@ -514,7 +511,7 @@ impl Heist {
             }
         } else {
             let paid = intent.amount_after_fee(payment.authorized.fee).ok()?;
-            let cpfp = cpfp.map(|cpfp| cpfp.signed.attempt);
+            let cpfp = children.last().map(|child| child.signed.attempt);
             Command::ConfirmTransfer {
                 transfer,
                 confirmed: Confirmed { attempt, cpfp, transaction, vout: 0, block, paid, fee },

@@ -67,6 +67,12 @@ fn a_thousand_withdrawals_confirm_under_mainnet_conditions() {
 
 #[test]
 #[ignore = "slow"]
+fn withdrawals_confirm_under_mainnet_conditions_on_litecoin_without_rbf() {
+    soak(1, &[Network::LITECOIN_REGTEST], 20);
+}
+
+#[test]
+#[ignore = "slow"]
 fn withdrawals_confirm_under_mainnet_conditions_on_solana() {
     soak(1, &[Validator::NETWORK], 20);
 }

@@ -55,6 +55,9 @@ impl Mempool {
         if self.evicted.contains(&sent.id) {
             return refuse("mempool min fee not met");
         }
+        if self.evicted.contains(&sent.spends[0].txid) {
+            return refuse("bad-txns-inputs-missingorspent");
+        }
         let input = json!([sent.spends[0].txid, sent.spends[0].vout]);
         let unspent = self.chain.respond(&json!({ "method": "gettxout", "params": input }));
         if unspent["result"].is_null() {
@@ -154,9 +157,11 @@ impl Withdrawal {
         self.await_pending(attempt).await;
     }
 
-    /// Mines a transaction, and returns the numbers of the payment and the child that confirm.
+    /// Mines the mempool, and returns the numbers of the payment and the last child that confirm.
     async fn confirm(&self) -> (u32, Option<u32>) {
-        self.mempool().mine_oldest();
+        while !self.mempool().pending.is_empty() {
+            self.mempool().mine_oldest();
+        }
         self.await_state("confirmed").await;
         self.bus.read(|state| {
             let Transfer::Confirmed(payment) = &state.transfers[&self.id] else { unreachable!() };
@@ -166,33 +171,56 @@ impl Withdrawal {
 }
 
 #[test]
-fn a_litecoin_child_outlasts_a_further_rise_in_fees() {
+fn without_rbf_children_follow_the_market_up_to_a_raised_max_fee() {
     simulate(async {
         let withdrawal = Withdrawal::with_child().await;
-        withdrawal.mempool().market = json!(0.0009);
-        let (handle, later) = (withdrawal.worker.handle(), clock().plus_seconds(120));
-        until(&"two minutes", &handle, || clock() > later).await;
+        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
+        withdrawal.mempool().market = json!(0.003);
+        withdrawal.await_pending(4).await;
         assert!(handle.alerts().is_empty(), "{:?}", handle.all_waiting());
-        withdrawal.mempool().mine_oldest();
-        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+        // Attempt 5 uses the rest of the max fee.
+        withdrawal.mempool().market = json!(0.01);
+        await_reason(handle, transfer, "stuck_at_max_fee").await;
+        let max_fee = suggested_max_fee(handle);
+        withdrawal.bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
+        withdrawal.await_pending(6).await;
+        assert_eq!(withdrawal.mempool().pending.len(), 5);
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
     });
 }
 
 #[test]
-fn a_litecoin_child_waits_for_a_max_fee_that_pays_the_market() {
+fn a_chain_of_children_is_rebroadcast_in_order() {
     simulate(async {
-        let withdrawal = Withdrawal::start().await;
-        withdrawal.mempool().rejection = Some("txn-mempool-conflict");
-        withdrawal.mempool().market = json!(0.01);
-        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
-        await_reason(handle, transfer, "stuck_at_max_fee").await;
-        assert_eq!(withdrawal.mempool().pending.len(), 1);
-        let max_fee = suggested_max_fee(handle);
-        withdrawal.bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
-        withdrawal.await_pending(3).await;
-        withdrawal.mempool().mine_oldest();
-        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+        let withdrawal = Withdrawal::with_child().await;
+        withdrawal.mempool().market = json!(0.001);
+        withdrawal.await_pending(4).await;
+        withdrawal.mempool().pending.clear();
+        withdrawal.await_pending(4).await;
+        assert_eq!(withdrawal.mempool().pending.len(), 3);
+        assert_eq!(withdrawal.confirm().await, (1, Some(4)));
     });
+}
+
+#[test]
+fn an_evicted_child_is_replaced_together_with_its_descendants() {
+    for (is_payment_mined, replacement) in [(true, 5), (false, 6)] {
+        simulate(async {
+            let withdrawal = Withdrawal::with_child().await;
+            withdrawal.mempool().market = json!(0.001);
+            withdrawal.await_pending(4).await;
+            let children = withdrawal.mempool().pending.split_off(1);
+            withdrawal.mempool().evicted =
+                children.into_iter().map(|(child, _)| child.id).collect();
+            withdrawal.mempool().market = json!(0.002);
+            if is_payment_mined {
+                withdrawal.mempool().mine_oldest();
+            }
+            withdrawal.await_pending(replacement).await;
+            assert_eq!(withdrawal.attempts().complete[&replacement].parent(), Some(1));
+            assert_eq!(withdrawal.confirm().await, (1, Some(replacement)));
+        });
+    }
 }
 
 #[test]

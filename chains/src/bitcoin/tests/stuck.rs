@@ -2,7 +2,9 @@
 //! fees are computed by hand from BIP 125 and BIP 141.
 
 use super::*;
+use crate::bitcoin::replace::package_rate;
 use crate::bitcoin::{FeeBump, FeeBumpError, cancel, cpfp, fee, replace};
+use std::slice::from_ref;
 
 fn wallet() -> TestWallet {
     TestWallet::on(Network::BITCOIN)
@@ -153,7 +155,7 @@ fn a_cpfp_child_raises_the_package_fee_rate_and_makes_no_payment() {
     let parent = wallet.example();
     let key = |path| Some(public_key(path));
     let fee_bump = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
-    let cpfp_transaction = cpfp(&parent, &owns, CHANGE, key, fee_bump).unwrap();
+    let cpfp_transaction = cpfp(from_ref(&parent), &owns, CHANGE, key, fee_bump).unwrap();
     // Parent and child weigh 565 and 444, together 253 vbytes. The child pays 10 sat/vB for both,
     // minus the parent's fee.
     let decoded = wallet.read(&cpfp_transaction);
@@ -162,17 +164,27 @@ fn a_cpfp_child_raises_the_package_fee_rate_and_makes_no_payment() {
     cpfp_transaction.assemble(&wallet.sign(&cpfp_transaction)).unwrap();
     // The max fee applies to both transactions together.
     let capped =
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..fee_bump }).unwrap();
+        cpfp(from_ref(&parent), &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..fee_bump })
+            .unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
-    let min = EXAMPLE_FEE + 111;
-    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(min), ..fee_bump }).is_ok());
+    // The child's 111 vbytes pay at least the parent's 2 sat/vB.
+    let min = EXAMPLE_FEE + 222;
+    assert!(
+        cpfp(from_ref(&parent), &owns, CHANGE, key, FeeBump { max_fee: sats(min), ..fee_bump })
+            .is_ok()
+    );
     assert_eq!(
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(min - 1), ..fee_bump }),
+        cpfp(from_ref(&parent), &owns, CHANGE, key, FeeBump { max_fee: sats(min - 1), ..fee_bump }),
         Err(FeeBumpError::AboveMaxFee { min: sats(min), max_fee: sats(min - 1) })
     );
     // A second child of the same parent conflicts with the first, so it must pay a higher fee.
-    let replacement =
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..fee_bump });
+    let replacement = cpfp(
+        from_ref(&parent),
+        &owns,
+        CHANGE,
+        key,
+        FeeBump { replaced: Some(sats(2_246)), ..fee_bump },
+    );
     let replacement = replacement.unwrap();
     assert!(
         share_an_input(&replacement, &cpfp_transaction)
@@ -225,7 +237,7 @@ proptest::proptest! {
         }
         let key = |path| Some(public_key(path));
         let cpfp_bump = FeeBump { replaced: None, ..fee_bump };
-        if let Ok(cpfp_transaction) = cpfp(&earlier, &owns, CHANGE, key, cpfp_bump) {
+        if let Ok(cpfp_transaction) = cpfp(from_ref(&earlier), &owns, CHANGE, key, cpfp_bump) {
             let decoded = wallet.read(&cpfp_transaction);
             let total_cost = decoded.cost.checked_add(fee).unwrap();
             proptest::prop_assert!(total_cost <= sats(max_fee) && decoded.payments.is_empty());
@@ -245,12 +257,21 @@ fn a_child_reaches_the_target_rate_or_pays_what_the_change_allows() {
     let parent = wallet.example();
     let child_at = |rate| {
         let bump = FeeBump { rate: SatPerKvb(rate), max_fee: sats(1_000_000), replaced: None };
-        cpfp(&parent, &|address| wallet.owns(address), CHANGE, |path| Some(public_key(path)), bump)
-            .unwrap()
+        cpfp(
+            from_ref(&parent),
+            &|address| wallet.owns(address),
+            CHANGE,
+            |path| Some(public_key(path)),
+            bump,
+        )
+        .unwrap()
     };
     // Rounding down would make the server bump the child again in a calm market.
     for rate in [9_000, 9_001, 33_333] {
-        assert!(parent.package_rate(&child_at(rate)).unwrap() >= SatPerKvb(rate), "{rate}");
+        assert!(
+            package_rate(&[parent.clone(), child_at(rate)]).unwrap() >= SatPerKvb(rate),
+            "{rate}"
+        );
     }
     // The change is 39,716, and the dust limit 330.
     assert_eq!(child_at(500_000).fee(), Ok(sats(39_386)));

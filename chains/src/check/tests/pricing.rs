@@ -138,7 +138,7 @@ impl Priced {
             let (family, fees) = (planner(network).unwrap(), market(network, level));
             let is_underpriced = if matches!(returns, Some(ReturnPurpose::Cpfp { .. })) {
                 let parent = &self.withdrawal.attempts().current.unsigned;
-                family.is_package_underpriced(network, parent, &unsigned, &fees)
+                family.is_package_underpriced(network, &[parent, &unsigned], &fees)
             } else {
                 family.is_underpriced(network, &unsigned, &fees)
             };

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::worker::StepError;
 use strongroom_chains::TransferContext;
-use strongroom_domain::transfer::SignedAttempt;
+use strongroom_domain::transfer::{ReturnPurpose, SignedAttempt};
 use strongroom_rpc::{BroadcastOutcome, RejectionReason};
 use tokio::time::Instant;
 
@@ -101,18 +101,27 @@ impl ChainLook<'_> {
     }
 
     /// Broadcasts attempts, newest first, until the node has one. Otherwise returns why it rejected
-    /// the newest, or `None` if all are withheld.
+    /// the first, or `None` if all are withheld.
     async fn rebroadcast(
         &self,
         attempts: &[&SignedAttempt],
         watching: &mut Watching,
     ) -> Result<Option<BroadcastOutcome>, StepError> {
-        let mut newest_rejection = None;
-        let mut is_underpriced = false;
-        for &attempt in attempts.iter().rev() {
+        let mut first_rejection = None;
+        let mut underpriced = None;
+        let mut attempts: Vec<_> = attempts.iter().rev().copied().collect();
+        // A payment with CPFP children goes first. Peers have rejected its replacement, which would
+        // keep the whole package out of this node's mempool.
+        if let Some(ReturnPurpose::Cpfp { parent }) = self.attempts.returns {
+            attempts.sort_by_key(|payment| {
+                !self.attempts.is_in_package(payment.signed.attempt, parent)
+            });
+        }
+        for attempt in attempts {
+            let number = attempt.authorized.attempt;
             // Earlier attempts pay even less, but the node may still have the one that it had.
             let is_hopeless =
-                is_underpriced && !watching.tracking.was_in_mempool(attempt.authorized.attempt);
+                Some(number) < underpriced && !watching.tracking.was_in_mempool(number);
             if is_hopeless || self.is_withheld(attempt) {
                 continue;
             }
@@ -120,8 +129,10 @@ impl ChainLook<'_> {
             let outcome = self.node.submit(&signed, self.tip.height).await;
             let outcome = outcome.map_err(|error| watching.tracking.broadcast_failed(error))?;
             if let BroadcastOutcome::Rejected(rejection) = outcome {
-                is_underpriced |= rejection.reason == RejectionReason::FeeTooLow;
-                newest_rejection.get_or_insert(rejection);
+                if rejection.reason == RejectionReason::FeeTooLow {
+                    underpriced = underpriced.max(Some(number));
+                }
+                first_rejection.get_or_insert(rejection);
                 continue;
             }
             if outcome == BroadcastOutcome::Accepted {
@@ -129,13 +140,13 @@ impl ChainLook<'_> {
                 if !self.was_just_broadcast(watching) {
                     tracing::info!(transfer = %self.id, transaction = %signed.id, "rebroadcast");
                 }
-                watching.tracking.accepted(attempt.authorized.attempt);
+                watching.tracking.accepted(number);
             } else {
                 watching.tracking.broadcast_at = Some(Instant::now());
             }
             return Ok(Some(outcome));
         }
-        Ok(newest_rejection.map(BroadcastOutcome::Rejected))
+        Ok(first_rejection.map(BroadcastOutcome::Rejected))
     }
 
     fn was_just_broadcast(&self, watching: &Watching) -> bool {

@@ -203,10 +203,13 @@ fn a_child_and_its_parent_share_the_max_fee() {
     let command = Command::Return;
     assert_eq!(when_stuck(command(cpfp(1, 2, 6)), vec![]), Ok(vec![cpfp(1, 2, 6).into()]));
     assert_eq!(when_stuck(command(cpfp(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
-    // Only a signed payment can be a CPFP parent.
+    // Only a signed attempt can be a CPFP parent.
     assert_eq!(when_stuck(command(cpfp(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
     let with_cpfp = || vec![cpfp(1, 2, 3).into(), signed(2).into()];
-    assert_eq!(when_stuck(command(cpfp(2, 3, 1)), with_cpfp()), Err(ErrorCode::AttemptState));
+    // A child of that child counts both of its ancestors' fees.
+    assert_eq!(when_stuck(command(cpfp(2, 3, 3)), with_cpfp()), Ok(vec![cpfp(2, 3, 3).into()]));
+    assert_eq!(when_stuck(command(cpfp(2, 3, 4)), with_cpfp()), Err(ErrorCode::MaxFee));
+    assert_eq!(when_stuck(command(cpfp(2, 3, 0)), with_cpfp()), Err(ErrorCode::AttemptState));
     // A second child replaces the first, so it must pay a higher fee.
     assert_eq!(when_stuck(command(cpfp(1, 3, 3)), with_cpfp()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(command(cpfp(1, 3, 4)), with_cpfp()), Ok(vec![cpfp(1, 3, 4).into()]));
@@ -227,6 +230,25 @@ fn a_payment_is_confirmed_together_with_its_child() {
         when_stuck(confirm(Some(2), 7), with_cpfp()),
         Ok(vec![confirmed(1, Some(2), 7).into()])
     );
+}
+
+#[test]
+fn a_confirmation_names_the_end_of_a_chain_of_children() {
+    // Attempt 4 conflicts with the chain of 2 and 3. Attempt 5 replaces the payment.
+    let confirm = |payment, last, fee| {
+        let children = [cpfp(1, 2, 2), cpfp(2, 3, 3), cpfp(1, 4, 4)].map(TransferEvent::from);
+        let authorized = children.into_iter().chain([attempt(5, 5).into()]);
+        let history =
+            authorized.zip(2..).flat_map(|(event, number)| [event, signed(number).into()]);
+        when_stuck(Command::Confirm(confirmed(payment, last, fee)), history.collect()).map(drop)
+    };
+    assert_eq!(confirm(1, Some(3), 9), Ok(()));
+    assert_eq!(confirm(1, Some(4), 8), Ok(()));
+    assert_eq!(confirm(5, None, 5), Ok(()));
+    assert_eq!(confirm(1, Some(4), 9), Err(ErrorCode::MaxFee));
+    for (payment, last) in [(1, 2), (1, 5), (2, 3), (5, 3), (5, 5)] {
+        assert_eq!(confirm(payment, Some(last), 4), Err(ErrorCode::AttemptState));
+    }
 }
 
 /// The originally approved max fee stays available through `approved()`.

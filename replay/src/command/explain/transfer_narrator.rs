@@ -302,7 +302,7 @@ impl TransferNarrator<'_> {
         let Confirmed { attempt, transaction, cpfp, .. } = confirmed;
         let heading =
             format!("The blockchain confirmed attempt {attempt}: transaction {transaction}.");
-        let cpfp = cpfp.map(|cpfp| format!("Attempt {cpfp} paid a higher fee for it (CPFP)."));
+        let cpfp = cpfp.map(|cpfp| format!("Its last CPFP child is attempt {cpfp}."));
         let block = self.confirmed_block(&confirmed.block, confirmed.paid, confirmed.fee);
         with_details(heading, cpfp.into_iter().chain([block]))
     }

@@ -37,6 +37,7 @@ pub struct MainnetSoak {
     /// Determines the fees, the incidents and the nodes' errors. An even seed also enables batching.
     pub seed: u64,
     /// The networks under test. At most one of them may be other than Litecoin and Ethereum.
+    /// Litecoin alone has its default of no RBF. Together with Ethereum, it stands in for Bitcoin.
     pub networks: Vec<Network>,
     /// The number of withdrawals of each native asset and token, and of deposits of each token. At
     /// most 500, which is a page of the API.
@@ -149,6 +150,7 @@ impl MainnetSoak {
     fn start_networks(&self) -> Networks {
         let usual = [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV];
         match self.networks.iter().find(|network| !usual.contains(network)) {
+            None if self.networks == [Network::LITECOIN_REGTEST] => Networks::without_bitcoin(),
             None => Networks::with_rbf(),
             Some(&Network::BITCOIN_REGTEST) => Networks::with_bitcoin_core(),
             Some(network) => Networks::with(*network),

@@ -35,12 +35,12 @@ pub(super) struct TransferScratch {
 struct ClaimedPayment {
     network: Network,
     confirmed: Confirmed,
-    /// The fees of the payment and its CPFP child, which every reader of the log has compared with
-    /// their signed bytes. On UTXO networks, this is exactly what they cost.
+    /// The fees of the payment and its CPFP children, which every reader of the log has compared
+    /// with their signed bytes. On UTXO networks, this is exactly what they cost.
     signed_fee: Amount,
     /// The highest fee that the ledger can debit.
     bookable_fee: Amount,
-    /// The CPFP child whose fee is a part of the reported one.
+    /// The last CPFP child, which can't be in a block without the others.
     child: Option<Txid>,
     losers: LosingAttempts,
     /// The confirmations that the policy requires.
@@ -196,15 +196,10 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     let network = payment.attempts.request.intent.network();
     let complete = &payment.attempts.complete;
     let child = payment.confirmed.cpfp.and_then(|child| complete.get(&child));
-    let child_fee = child.map_or(Amount::ZERO, |child| child.authorized.fee);
     Some(ClaimedPayment {
         network,
         confirmed: payment.confirmed.clone(),
-        signed_fee: complete
-            .get(&payment.confirmed.attempt)?
-            .authorized
-            .fee
-            .saturating_add(child_fee),
+        signed_fee: payment.attempts.package_fee(payment.confirmed.last_attempt()).ok()?,
         bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(payment.confirmed.fee),
         losers: LosingAttempts::new(&payment.attempts, &payment.confirmed.transaction),
         child: child.map(|child| child.signed.transaction.clone()),

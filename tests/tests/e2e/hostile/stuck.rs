@@ -45,7 +45,7 @@ fn cpfp_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes 
     // the child's 111 virtual bytes.
     let replaced = Some(Amount::new(fee - 111));
     let bump = FeeBump { rate: SatPerKvb(0), max_fee: Amount::new(u64::MAX.into()), replaced };
-    let made = utxo::cpfp(&parent, &owns, to, |path| Some(c.key_of(path)), bump);
+    let made = utxo::cpfp(&[parent], &owns, to, |path| Some(c.key_of(path)), bump);
     made.unwrap().to_bytes()
 }
 

@@ -127,15 +127,15 @@ fn leave_out_until(strongroom: &Deployment, transfer: &str, is_done: impl Fn(&Va
     });
 }
 
-/// Mines the mempool, and asserts that the first attempt confirmed with attempt `child`, out of
-/// `attempts` in total.
-fn assert_confirms_with(strongroom: &Deployment, transfer: &str, child: usize, attempts: usize) {
+/// Mines the mempool, and asserts that there are `attempts` in total, all of which confirmed except
+/// for the second, the rejected replacement.
+fn assert_package_confirms(strongroom: &Deployment, transfer: &str, attempts: usize) {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let details = strongroom.desk.wait_for(transfer, &["confirmed"]);
     let made = details["attempts"].as_array().unwrap();
     assert_eq!(made.len(), attempts, "{details}");
     assert_eq!(details["transaction"]["txid"], made[0]["txid"]);
-    assert_eq!(fee_paid(&details), fee_of(&made[0]) + fee_of(&made[child - 1]));
+    assert_eq!(fee_paid(&details), made.iter().map(fee_of).sum::<u128>() - fee_of(&made[1]));
 }
 
 #[test]
@@ -143,19 +143,18 @@ fn assert_confirms_with(strongroom: &Deployment, transfer: &str, child: usize, a
 fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
     let (strongroom, payments) = start(Networks::with_rbf(), NETWORK, 1);
     let transfer = pinned_with_child(&strongroom, &payments[0], RAISED);
-    assert_confirms_with(&strongroom, &transfer, 3, 3);
+    assert_package_confirms(&strongroom, &transfer, 3);
 
     let transfer = pinned_with_child(&strongroom, &payments[1], RAISED);
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
     strongroom.desk.await_attempt(&transfer, 4, "broadcast_at");
-    assert_confirms_with(&strongroom, &transfer, 4, 4);
+    assert_package_confirms(&strongroom, &transfer, 4);
     strongroom.audit();
 }
 
 /// This is litecoind's default.
 #[test]
-#[ignore = "slow"]
-fn if_the_node_refuses_replacements_the_first_child_pays_the_fee() {
+fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
     let desk = &strongroom.desk;
     let transfer = desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
@@ -165,13 +164,18 @@ fn if_the_node_refuses_replacements_the_first_child_pays_the_fee() {
     let suggested = text(&stuck["params"]["sufficient_max_fee"], "amount");
     desk.raise_max_fee(&transfer, suggested.parse().unwrap());
     desk.await_attempt(&transfer, 3, "broadcast_at");
-    // No further raise is suggested, because none could help.
-    leave_out_until(&strongroom, &transfer, |details| {
-        reason(details)["code"] == "stuck_with_only_child"
-    });
-    assert_confirms_with(&strongroom, &transfer, 3, 3);
+    desk.raise_max_fee(&transfer, RAISED);
+    leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
+    desk.await_attempt(&transfer, 4, "broadcast_at");
+    // A block takes only the start of the chain, and later ones keep leaving out the rest.
+    let node = &strongroom.networks.litecoin;
+    let mined = [1, 3].map(|attempt| text(&desk.await_attempt(&transfer, attempt, "txid"), "txid"));
+    node.must("generateblock", json!([node.new_address(), mined]));
+    leave_out_until(&strongroom, &transfer, |details| !details["attempts"][4].is_null());
+    wait_until("the last child is broadcast", || pool(&strongroom).len() == 2);
+    assert_package_confirms(&strongroom, &transfer, 5);
 
-    // Nor can a cancellation displace a payment.
+    // A cancellation can't displace a payment.
     let transfer = strongroom.desk.start_withdrawal(&payments[1]);
     strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.desk.cancel_stuck(&transfer);

@@ -1,7 +1,7 @@
 //! A client for lnd's REST API, whose JSON encodes 64-bit integers as strings and bytes as base64.
 //! Decision 0057 records sample responses.
 
-use crate::config::LndConfig;
+use crate::{config::LndConfig, lock};
 use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE},
@@ -13,7 +13,12 @@ use serde::{
     de::{self, DeserializeOwned},
 };
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, error::Error, time::Duration};
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 use strongroom_domain::{Address, Amount, wallet::OutPoint};
 use strongroom_secrets::{SecretText, read_binary_secret};
 
@@ -26,6 +31,9 @@ const CONFIRMATION_TARGET: &str = "3";
 /// The CLTV limit: how many blocks (about a week) a payee can hold a payment without accepting or
 /// rejecting it.
 const MAX_LOCK_BLOCKS: u32 = 1_008;
+/// The shortest time between two resets of mission control. Each also discards what lnd has learned
+/// about liquidity, and any client can submit an invoice that has no route.
+const PENALTY_RESET_INTERVAL: Duration = Duration::from_mins(5);
 /// How long a client can pay an invoice, in seconds.
 const INVOICE_VALID_S: &str = "3600";
 
@@ -34,6 +42,7 @@ pub struct Lnd {
     http: Client,
     url: String,
     macaroon: SecretText,
+    penalties_cleared_at: Mutex<Option<Instant>>,
 }
 
 /// Why a request to lnd failed.
@@ -374,7 +383,12 @@ impl Lnd {
             .build()?;
         let macaroon = read_binary_secret(&config.macaroon_file)?;
         let macaroon = SecretText::new(hex::encode(macaroon.expose()));
-        Ok(Self { http, url: config.url.trim_end_matches('/').to_owned(), macaroon })
+        Ok(Self {
+            http,
+            url: config.url.trim_end_matches('/').to_owned(),
+            macaroon,
+            penalties_cleared_at: Mutex::default(),
+        })
     }
 
     fn request(&self, method: Method, path: &str) -> RequestBuilder {
@@ -482,7 +496,30 @@ impl Lnd {
             "no_inflight_updates": true,
         });
         let request = self.request(Method::POST, "/v2/router/send").json(&body);
-        self.parts(request).await?.read::<Value>().await.map(drop)
+        let result = self.parts(request).await?.read::<Payment>().await?;
+        if result.is_some_and(|payment| {
+            payment.failure_reason == "FAILURE_REASON_NO_ROUTE" && payment.htlcs.is_empty()
+        }) {
+            self.clear_penalties().await;
+        }
+        Ok(())
+    }
+
+    /// Resets mission control, so that the next retry considers all channels again.
+    ///
+    /// lnd avoids a channel after a failure, such as two fee increases within a minute. That penalty
+    /// has a half-life of an hour, so it can outlast an invoice that has no other route.
+    async fn clear_penalties(&self) {
+        {
+            let mut cleared_at = lock(&self.penalties_cleared_at);
+            if cleared_at.is_some_and(|time| time.elapsed() < PENALTY_RESET_INTERVAL) {
+                return;
+            }
+            *cleared_at = Some(Instant::now());
+        }
+        if let Err(error) = self.post("/v2/router/mc/reset", &json!({})).await {
+            tracing::warn!(%error, "can't reset lnd's mission control");
+        }
     }
 
     /// Returns the on-chain wallet's transactions from block `since` on, including unconfirmed

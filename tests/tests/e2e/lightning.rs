@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::approving::AutoApprovers;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
@@ -367,6 +367,25 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         assert_eq!(strongroom.networks.lightning().received(&invoice), 0);
     }
     assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED);
+    strongroom.audit_and_stop();
+}
+
+#[test]
+#[ignore = "needs lightning"]
+fn withdrawals_are_paid_although_the_only_router_keeps_raising_its_fee() {
+    let (mut strongroom, _, custody) = start();
+    // lnd ignores gossip after ten updates, so each payment starts with a stale fee. The second such
+    // failure puts a penalty on the router's channels.
+    for fee_rates in [100..120, 200..201, 300..301] {
+        for fee_rate in fee_rates {
+            let policy = json!({ "global": true, "fee_rate_ppm": fee_rate, "time_lock_delta": 80 });
+            strongroom.networks.lightning().router.must("/v1/chanpolicy", Some(&policy));
+            // Updates within one gossip batch would count as one.
+            std::thread::sleep(Duration::from_millis(300));
+        }
+        let invoice = strongroom.networks.lightning().invoice(PAID / 4);
+        strongroom.withdraw(&custody.withdrawal(&invoice, PAID / 4));
+    }
     strongroom.audit_and_stop();
 }
 

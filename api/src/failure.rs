@@ -285,6 +285,12 @@ impl From<ReadError> for ApiError {
     }
 }
 
+impl From<strongroom_projections::CellError> for ApiError {
+    fn from(error: strongroom_projections::CellError) -> Self {
+        QueryError::from(error).into()
+    }
+}
+
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
         let reason = error.to_string();

@@ -8,7 +8,7 @@ use crate::{
     LoggedEvent, Rows,
     error::RunError,
     projection::{AppliedEntry, stored_number},
-    projections::PROJECTIONS,
+    projections::{APPLY, PROJECTIONS},
 };
 use rusqlite::{Connection, params};
 use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
@@ -64,8 +64,8 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
         }
         let applied = entry.applied();
         for logged in entry.events() {
-            for projection in PROJECTIONS {
-                (projection.apply)(&Rows::new(db, projection, applied), &logged)
+            for (projection, apply) in APPLY {
+                apply(&Rows::new(db, projection, applied), &logged)
                     .map_err(|error| error.at(position))?;
             }
         }

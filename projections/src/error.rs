@@ -1,5 +1,6 @@
 //! Errors of the read model.
 
+use crate::CellError;
 use strongroom_domain::{Position, UnreadableEntry};
 use strongroom_store::{ReadError, ReadOnlyError};
 
@@ -24,31 +25,6 @@ pub enum OpenError {
     /// The file couldn't be created or removed.
     #[error("the read model cannot be replaced: {0}")]
     Io(#[from] std::io::Error),
-}
-
-/// Why a value is invalid for a column. `column` is the column's name, and `value` the rejected
-/// input.
-#[expect(missing_docs, reason = "each variant documents its fields")]
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ColumnError {
-    /// The value isn't a lowercase, hyphenated UUID.
-    #[error("{column} can't be `{value}`: expected a lower-case hyphenated UUID")]
-    NotId { column: &'static str, value: String },
-    /// The value isn't one of those in `allowed`.
-    #[error("{column} can't be `{value}`: expected {}", allowed.join(", "))]
-    NotAllowed { column: &'static str, value: String, allowed: &'static [&'static str] },
-    /// The value isn't a non-negative integer.
-    #[error("{column} can't be `{value}`: expected a whole number")]
-    NotInteger { column: &'static str, value: String },
-    /// The value is neither `true` nor `false`.
-    #[error("{column} can't be `{value}`: expected true or false")]
-    NotBoolean { column: &'static str, value: String },
-    /// The column holds structured data, which can't be used in a filter.
-    #[error("rows can't be filtered by {column}")]
-    NotFilterable { column: &'static str },
-    /// A JSON value or a stored cell isn't of the column's kind.
-    #[error("{column} can't be {value}")]
-    WrongKind { column: &'static str, value: String },
 }
 
 /// Why a query failed.
@@ -98,14 +74,6 @@ impl From<rusqlite::Error> for ApplyError {
     }
 }
 
-/// An event doesn't fit a row: a cell is missing or malformed, or a number would overflow or
-/// underflow.
-///
-/// [`Rows::change`](crate::Rows::change) reports this as [`ApplyError::Misfit`], naming the row.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the event doesn't fit the row")]
-pub struct RowMisfit;
-
 /// Why the read model stopped following the log.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
@@ -152,4 +120,16 @@ pub struct Behind {
     pub reached: u64,
     /// Whether it has yet to recover from a failed write, as on a full disk.
     pub is_unwritable: bool,
+}
+
+impl From<CellError> for QueryError {
+    fn from(error: CellError) -> Self {
+        Self::Corrupt(error.to_string())
+    }
+}
+
+impl From<CellError> for ApplyError {
+    fn from(error: CellError) -> Self {
+        Self::Misfit(error.to_string())
+    }
 }

@@ -53,33 +53,29 @@ mod column;
 mod error;
 pub mod evidence;
 mod folding;
-mod objects;
 mod period;
 mod projection;
 mod projections;
 mod read_model;
 mod reader;
 mod rebuild;
-mod row;
 mod schema;
 mod search;
 mod totals;
 mod view;
 
 pub use changes::{Changes, RowChange};
-pub use column::{Column, Kind, Lookup};
-pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
+pub use error::{ApplyError, Behind, OpenError, QueryError, RunError};
 pub use folding::fold_for_search;
-pub use objects::*;
 pub use period::{
     AssetHistory, DateRange, IntradayHistory, PeriodSummary, PolicyVersion, RollForward,
     SignedAmount, ValuationBasis, ValuedAmount,
 };
-pub use projection::{LoggedEvent, Owner, Projection, Rows};
+pub use projection::{LoggedEvent, Rows};
 pub use projections::*;
 pub use read_model::Projections;
 pub use reader::ReadOnly;
 pub use rebuild::Rebuild;
-pub use row::Row;
-pub use totals::{Balance, Sides};
-pub use view::{Filter, PAGE_LIMIT, Page, RowPage, Sort, View};
+pub use strongroom_api_types::*;
+pub use totals::Balance;
+pub use view::{PAGE_LIMIT, Page, RowPage, View};

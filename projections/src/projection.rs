@@ -1,12 +1,9 @@
-//! The definition of a projection, and the interface through which its `apply` function reads and
+//! The table of a projection, and the interface through which its `apply` function reads and
 //! writes rows.
 
 use crate::{
-    Column, Kind, ObjectType, Row, RowMisfit,
-    error::ApplyError,
-    objects::{LOG_POSITION, UPDATED_AT},
-    projections::record_change,
-    search,
+    Column, Kind, LOG_POSITION, ObjectType, Projection, Row, RowMisfit, UPDATED_AT,
+    column::StoredColumn as _, error::ApplyError, projections::record_change, search,
 };
 use rusqlite::{Connection, params_from_iter, types::Value as Cell};
 use serde_json::{Map, Value, json};
@@ -19,47 +16,6 @@ use strongroom_domain::{
 /// The index of a projection's first own column in its table and in queries, after `row` and
 /// `position`. Cells are read by index, because a lookup by name scans all column names.
 pub(crate) const FIRST_OWN_COLUMN: usize = 2;
-
-/// A table derived from the log: its columns, and the function that updates its rows for each
-/// event.
-pub struct Projection {
-    /// The name of its table.
-    pub name: &'static str,
-    /// The API's name for a single row.
-    pub row: &'static str,
-    /// The projection's API documentation, written for a reader who is new to Strongroom.
-    pub description: &'static str,
-    /// The columns that identify a row. Append-only projections without a natural key use
-    /// `position`.
-    pub key: &'static [&'static str],
-    /// The column that determines which client owns a row. If there is none, callers that are
-    /// restricted to certain clients see no rows.
-    pub owner: Option<Owner>,
-    /// The declared columns. Every row also has `position`, that of the entry that created it, and,
-    /// because positions aren't unique, a sequence number in `row`. Lists are sorted by `row`
-    /// unless the caller specifies another column.
-    pub columns: &'static [Column],
-    /// Updates the rows for one event.
-    pub apply: fn(&Rows<'_>, &LoggedEvent<'_>) -> Result<(), ApplyError>,
-}
-
-/// How to determine which client owns a row.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Owner {
-    /// The `client` column names the owner.
-    Client,
-    /// The owner is the client of the account in the `account` column.
-    Account,
-}
-
-impl Owner {
-    pub(crate) const fn column(self) -> &'static str {
-        match self {
-            Self::Client => "client",
-            Self::Account => "account",
-        }
-    }
-}
 
 /// An event together with the log entry that contains it.
 #[derive(Clone, Copy, Debug)]
@@ -88,8 +44,15 @@ impl LoggedEvent<'_> {
     }
 }
 
-impl Projection {
-    pub(crate) fn create_table(&self) -> String {
+/// How a [`Projection`] is stored in SQLite.
+pub(crate) trait StoredProjection {
+    fn create_table(&self) -> String;
+    fn cells(&self, row: Value) -> Result<Vec<(&'static str, Cell)>, ApplyError>;
+    fn key_condition(&self) -> String;
+}
+
+impl StoredProjection for Projection {
+    fn create_table(&self) -> String {
         // AUTOINCREMENT prevents reuse of a deleted row's number, which may be a pagination cursor.
         // It costs an extra write per row, so append-only projections go without it.
         let numbering = if self.key.contains(&"position") { "" } else { " AUTOINCREMENT" };
@@ -137,21 +100,6 @@ impl Projection {
         }
         sql.extend(stored().map(|column| search::create_index(self.name, column)));
         sql
-    }
-
-    /// Returns whether [`crate::Filter::search`] applies to this projection.
-    pub fn is_searchable(&self) -> bool {
-        self.columns.iter().any(|column| column.lookup.is_some() && !column.has_days())
-    }
-
-    /// Returns the column to which [`crate::Filter::since`] and [`crate::Filter::until`] apply.
-    pub fn days_column(&self) -> Option<&'static Column> {
-        self.columns.iter().find(|column| column.has_days())
-    }
-
-    /// Looks up a declared column by name. The implicit `row` and `position` aren't included.
-    pub fn column(&self, name: &str) -> Option<&'static Column> {
-        self.columns.iter().find(|column| column.name == name)
     }
 
     /// Converts a JSON object to the cells to store. Rejects unknown columns and invalid values.

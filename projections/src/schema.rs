@@ -1,7 +1,7 @@
 //! Opens and creates read model files. A file with a different format is rebuilt rather than
 //! migrated.
 
-use crate::{FORMAT, PROJECTIONS, error::OpenError};
+use crate::{FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::path::{Path, PathBuf};
 use std::time::Duration;

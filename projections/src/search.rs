@@ -3,7 +3,8 @@
 
 use crate::{
     ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Projection, Row,
-    SIGNERS, TRANSFERS, View, WALLETS, error::QueryError, fold_for_search,
+    SIGNERS, TRANSFERS, View, WALLETS, column::StoredColumn as _, error::QueryError,
+    fold_for_search,
 };
 use rusqlite::{params_from_iter, types::Value as Cell};
 use std::{borrow::Cow, collections::BTreeSet};

@@ -1,9 +1,7 @@
 //! Aggregates over all rows: the counters that reconciliation compares with the log, and the trial
 //! balance, in which total debits must equal total credits.
 
-use crate::{BALANCES, View, error::QueryError};
-use alloy_primitives::U256;
-use serde::Deserialize;
+use crate::{BALANCES, Sides, View, error::QueryError};
 use std::collections::BTreeMap;
 use strongroom_domain::{Amount, Asset, wallet::Tier};
 
@@ -20,50 +18,6 @@ const COUNTS: [(&str, &str); 9] = [
     ("signers", "SELECT count(*) FROM signers"),
     ("freezes_active", "SELECT count(*) FROM freezes WHERE state = 'in_force'"),
 ];
-
-/// The total debits and credits of one or more ledger accounts.
-///
-/// If a stored total exceeds an [`Amount`], the smaller side is subtracted from both, which keeps
-/// the balance exact. Only a balance that itself exceeds an [`Amount`] is capped.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Deserialize)]
-#[serde(try_from = "StoredSides")]
-pub struct Sides {
-    /// The sum of all debits, in base units.
-    pub debits: Amount,
-    /// The sum of all credits, in base units.
-    pub credits: Amount,
-}
-
-#[derive(Deserialize)]
-struct StoredSides {
-    debits: String,
-    credits: String,
-}
-
-impl TryFrom<StoredSides> for Sides {
-    type Error = QueryError;
-
-    fn try_from(stored: StoredSides) -> Result<Self, QueryError> {
-        Ok(Self::from_totals(parse(&stored.debits)?, parse(&stored.credits)?))
-    }
-}
-
-impl Sides {
-    fn from_totals(debits: U256, credits: U256) -> Self {
-        let fits = debits.max(credits) <= U256::from(u128::MAX);
-        let offset = if fits { U256::ZERO } else { debits.min(credits) };
-        let amount = |total: U256| Amount::new(total.saturating_sub(offset).saturating_to());
-        Self { debits: amount(debits), credits: amount(credits) }
-    }
-
-    /// Adds debits to debits and credits to credits.
-    fn sum(parts: &[Self]) -> Self {
-        let total = |side: fn(&Self) -> Amount| {
-            parts.iter().map(|part| U256::from(side(part).units())).sum()
-        };
-        Self::from_totals(total(|part| part.debits), total(|part| part.credits))
-    }
-}
 
 /// The trial balance of one asset.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -623,7 +623,7 @@ fn protocol(name: &str) -> Option<Protocol> {
 /// Returns the time of the backup's last recovery drill, or else that of its creation.
 fn last_drill(backup: &Row) -> Result<Timestamp, QueryError> {
     let drilled: Option<Timestamp> = backup.read("drilled_at")?;
-    drilled.map_or_else(|| backup.read("taken_at"), Ok)
+    drilled.map_or_else(|| Ok(backup.read("taken_at")?), Ok)
 }
 
 /// Returns the participants of an MPC key whose current share has no backup.

@@ -1,23 +1,14 @@
 //! Client accounts with their balances, and the holds that lock funds for transfers.
 
-use super::former_labels::{self, FORMER_LABELS};
-use crate::{
-    ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, RowMisfit, Rows,
-    objects::{LOG_POSITION, UPDATED_AT},
-};
+use super::former_labels;
+use crate::{ACCOUNTS, ApplyError, HOLDS, LoggedEvent, Row, RowMisfit, Rows};
 use serde_json::{Value, json};
 use std::fmt::Display;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
-    account::{AccountEvent as E, AccountKind, JournalEntry, LedgerAccount},
+    account::{AccountEvent as E, JournalEntry, LedgerAccount},
     labels::LabelTarget,
 };
-
-/// The debit and credit totals of a ledger account, as the fields of an object column.
-pub const SIDES: &[Column] = &[
-    Column::amount("debits", "The sum of everything that was booked on the debit side."),
-    Column::amount("credits", "The sum of everything that was booked on the credit side."),
-];
 
 /// Returns the ID of an account's client, or null if the account doesn't exist.
 pub(super) fn account_owner(rows: &Rows<'_>, account: &dyn Display) -> Result<Value, ApplyError> {
@@ -25,93 +16,7 @@ pub(super) fn account_owner(rows: &Rows<'_>, account: &dyn Display) -> Result<Va
     Ok(account.map(|account| account.get("client").clone()).unwrap_or_default())
 }
 
-/// The values of an account's `kind`.
-pub(super) const ACCOUNT_KINDS: &[&str] = &[AccountKind::Client.name(), AccountKind::House.name()];
-
-/// Client and house accounts, with their balances.
-pub static ACCOUNTS: Projection = Projection {
-    name: "accounts",
-    row: "account",
-    description: "Client accounts and house accounts. A client account is what the institution owes \
-                  a client in one asset. A house account holds the institution's own funds.",
-    key: &["account"],
-    owner: Some(Owner::Client),
-    columns: &[
-        Column::id("account", "The account's ID.").found_by(Lookup::ShortId),
-        Column::text("label", "Own funds", "What users call the account.")
-            .found_by(Lookup::Part)
-            .optional()
-            .sortable(),
-        FORMER_LABELS,
-        Column::time("opened_at", "When the account was opened.").found_by(Lookup::Days),
-        Column::id("client", "The client whose account it is.")
-            .found_by(Lookup::Through(&CLIENTS))
-            .filterable(),
-        Column::text("client_label", "Example Ltd", "What users call the client.")
-            .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
-            .optional(),
-        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
-        Column::one_of(
-            "kind",
-            ACCOUNT_KINDS,
-            "`client`: a liability to the client. `house`: the institution's own funds, which no \
-             proof of reserves counts as owed. It never changes.",
-        )
-        .filterable(),
-        Column::boolean(
-            "restricted",
-            "Whether it contains a deposit that compliance officers hold. The client can't spend it.",
-        ),
-        Column::amount(
-            "total",
-            "The balance in base units. In a client account, what the institution owes the client.",
-        ),
-        Column::amount("locked", "The part of `total` that is set aside for open transfers."),
-        Column::amount(
-            "frozen",
-            "What the token's issuer has frozen at the client's addresses. It can't be spent. If it \
-             exceeds `total`, it locks future credits too.",
-        ),
-        Column::amount("available", "The part of `total` that new transfers can use."),
-        Column::amount(
-            "overdraft",
-            "What the client owes the institution. This happens if a reorg reverts a deposit \
-             that the client has spent.",
-        ),
-        Column::object("claim_booked", SIDES, "The postings behind `total`: credits minus debits."),
-        Column::object(
-            "overdraft_booked",
-            SIDES,
-            "The postings behind `overdraft`: debits minus credits.",
-        ),
-        UPDATED_AT,
-        LOG_POSITION,
-    ],
-    apply,
-};
-
-/// The holds of open transfers. A row is deleted when its hold is posted or voided.
-pub static HOLDS: Projection = Projection {
-    name: "holds",
-    row: "hold",
-    description: "Money that is set aside for open transfers.",
-    key: &["account", "transaction"],
-    owner: Some(Owner::Account),
-    columns: &[
-        Column::id("account", "The account that pays.").filterable(),
-        Column::id("transaction", "The transfer for which the money is set aside."),
-        Column::amount(
-            "amount",
-            "The most that the account pays for the transfer: its amount, the network's fee, or \
-             both.",
-        ),
-    ],
-    // Populated by the `apply` function of `ACCOUNTS`, which needs a hold's amount when the hold
-    // ends.
-    apply: |_, _| Ok(()),
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if let Some((LabelTarget::Account(id), label)) = logged.new_label() {
         return rows.update(&[&id], former_labels::remember(rows, &id, label)?);
     }

@@ -1,40 +1,14 @@
 //! The trial balance: total debits and credits in each asset.
 
-use super::{accounts::SIDES, wallets::journal_entries};
-use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use super::wallets::journal_entries;
+use crate::{ACCOUNTS, ApplyError, LoggedEvent, Row, RowMisfit, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Stream,
     account::{AccountKind, JournalEntry, LedgerAccount},
 };
 
-/// The trial balance, with one row per asset.
-pub static BALANCES: Projection = Projection {
-    name: "balances",
-    row: "balance",
-    description: "Everything that was booked in each asset. All debits together equal all credits.",
-    key: &["asset"],
-    owner: None,
-    columns: &[
-        Column::asset("asset", "What was booked: a network and a currency on it."),
-        Column::object("custody", SIDES, "What wallets hold: debits minus credits."),
-        Column::object("clients", SIDES, "What clients are owed: credits minus debits."),
-        Column::object("house", SIDES, "The institution's own funds: credits minus debits."),
-        Column::object(
-            "overdraft",
-            SIDES,
-            "What clients owe because the blockchain took a deposit back: debits minus credits.",
-        ),
-        Column::object(
-            "fees",
-            SIDES,
-            "Network fees that the institution paid itself: debits minus credits.",
-        ),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
     if entries.is_empty() {
         return Ok(());

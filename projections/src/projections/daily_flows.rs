@@ -1,11 +1,8 @@
 //! Daily totals of the postings to client and house accounts, so that a report over a period reads
 //! one row per day and asset instead of every posting.
 
-use super::{
-    accounts::{ACCOUNT_KINDS, SIDES},
-    wallets::journal_entries,
-};
-use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use super::wallets::journal_entries;
+use crate::{ACCOUNTS, ApplyError, LoggedEvent, Row, RowMisfit, Rows};
 use alloy_primitives::U256;
 use rusqlite::OptionalExtension as _;
 use serde_json::json;
@@ -63,10 +60,6 @@ impl Flow {
         }
     }
 
-    const fn column(self, description: &'static str) -> Column {
-        Column::object(self.name(), SIDES, description).optional()
-    }
-
     /// Returns the flow to which a journal entry belongs, or `None` if it stays between wallets.
     const fn from_entry(entry: &JournalEntry) -> Option<Self> {
         match (entry.purpose, entry.debit) {
@@ -84,35 +77,7 @@ impl Flow {
     }
 }
 
-/// The flows and the closing balance of all client or all house accounts, per UTC day and asset.
-pub static DAILY_FLOWS: Projection = Projection {
-    name: "daily_flows",
-    row: "daily_flow",
-    description: "What changed the balances of all client accounts, or of all house accounts, on each day (UTC), \
-                  by asset. Credits increase the balances. A flow is null if the day had none, and a day without \
-                  postings has no row.",
-    key: &["asset", "account_kind", "day"],
-    owner: None,
-    columns: &[
-        Column::asset("asset", "The asset. NFTs count toward their collection."),
-        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the institution's own funds."),
-        Column::text("day", "2026-01-31", "The day, in UTC."),
-        Column::amount("closing", "The sum of the accounts' balances at the end of the day."),
-        Flow::Deposits.column("Credited deposits."),
-        Flow::Withdrawals.column("Confirmed withdrawals, without their fees."),
-        Flow::NetworkFees.column("Network fees that were charged to the accounts."),
-        Flow::BookTransfers.column("Book transfers to and from the accounts."),
-        Flow::Reversals.column("Deposits and withdrawals that a reorg reverted."),
-        Flow::WriteOffs.column("Frozen tokens that their issuer destroyed."),
-        Flow::Overdrafts.column("New overdrafts (credits) and their repayments (debits)."),
-        Flow::AbsorbedFees.column(
-            "Network fees of these accounts' transfers that the institution bore. They change no balance.",
-        ),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Account(id), Some((asset, entries))) =
         (logged.stream, journal_entries(logged.event))
     else {

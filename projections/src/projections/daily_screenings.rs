@@ -1,6 +1,6 @@
 //! Daily counts of screening results, for the custody report.
 
-use crate::{ApplyError, Column, LoggedEvent, Projection, Rows};
+use crate::{ApplyError, LoggedEvent, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Date, Event,
@@ -8,29 +8,7 @@ use strongroom_domain::{
     screening::{Party, ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
 };
 
-/// The number of screening results per UTC day, subject and outcome.
-pub static DAILY_SCREENINGS: Projection = Projection {
-    name: "daily_screenings",
-    row: "daily_screening",
-    description: "How many screening results were recorded on each day (UTC). A deposit or withdrawal has a \
-                  result for each check that the policy requires.",
-    key: &["day", "screened", "outcome"],
-    owner: None,
-    columns: &[
-        Column::text("day", "2026-01-31", "The day, in UTC."),
-        Column::one_of("screened", &["deposit", "withdrawal", "address"], "What was screened."),
-        Column::one_of(
-            "outcome",
-            &["cleared", "referred", "released", "refused", "returned", "seized"],
-            "`cleared`: by the compliance server. `referred`: to compliance officers. `released`: by compliance \
-             officers. `refused`: by either. `returned`, `seized`: officers decided so about a held deposit.",
-        ),
-        Column::integer("results", "The number of results."),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let Some((screened, outcome)) = classify(logged.event) else { return Ok(()) };
     let day = Date::from_timestamp(logged.time);
     match rows.find(&[&day, &screened, &outcome])? {

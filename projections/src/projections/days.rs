@@ -4,7 +4,7 @@
 //! In a wallet's `Custody` ledger account, a debit is an inflow and a credit an outflow.
 
 use super::wallets::journal_entries;
-use crate::{ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
+use crate::{ApplyError, LoggedEvent, Row, RowMisfit, Rows};
 use alloy_primitives::U256;
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -12,33 +12,7 @@ use strongroom_domain::{
     account::{JournalEntry, LedgerAccount, Purpose},
 };
 
-/// Custody balances per UTC day and asset. Days without postings have no row.
-pub static DAILY_BALANCES: Projection = Projection {
-    name: "daily_balances",
-    row: "daily_balance",
-    description: "What wallets held at the end of each day (UTC) according to the books, by asset. A day on which \
-                  nothing was booked has no row: the balances of the day before are still true.",
-    key: &["day", "asset"],
-    owner: None,
-    columns: &[
-        Column::text("day", "2026-01-31", "The day, in UTC.").filterable(),
-        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
-        Column::amount("held", "How much all wallets held at the end of the day."),
-        Column::amount(
-            "shortfall",
-            "How much more went out than the books had. Above 0 only after a reorg took back a deposit that \
-             was paid out already.",
-        ),
-        Column::amount(
-            "received",
-            "How much came in. What wallets sent to each other doesn't count.",
-        ),
-        Column::amount("sent", "How much went out, with network fees."),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
     // NFTs are aggregated by collection. Anyone can mint more, and each would otherwise get its own
     // rows.

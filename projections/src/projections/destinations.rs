@@ -1,50 +1,13 @@
 //! Destinations: since when each has been on the allowlist, and what was paid to it.
 
-use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows, TRANSFERS};
+use crate::{ApplyError, LoggedEvent, RowMisfit, Rows, TRANSFERS};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{
     Amount, Event, Stream, Timestamp, TransferId, policy::Policy, transfer::TransferEvent,
 };
 
-/// Addresses that have been on the allowlist or were paid, with their payment totals.
-pub static DESTINATIONS: Projection = Projection {
-    name: "destinations",
-    row: "destination",
-    description: "Destinations: addresses that a policy has listed, or that were paid.",
-    key: &["address", "network"],
-    owner: None,
-    columns: &[
-        Column::address("address", "The address.").filterable().found_by(Lookup::Whole),
-        Column::text("network", "litecoin-regtest", "The blockchain on which the address is.")
-            .filterable(),
-        Column::text(
-            "label",
-            "exchange",
-            "What the newest policy that listed the address calls it.",
-        )
-        .optional()
-        .sortable()
-        .found_by(Lookup::Part),
-        Column::boolean("listed", "Whether the policy in force lists the address.").filterable(),
-        Column::time("added_at", "When the address last came onto the policy's list.").optional(),
-        Column::integer("transfer_count", "How many withdrawals to the address are confirmed."),
-        Column::json(
-            "paid",
-            r#"{"litecoin-regtest/ltc":"1000000"}"#,
-            "How much of each asset arrived by these withdrawals.",
-        ),
-        Column::json(
-            "calls",
-            r#"["deposit(uint256 {amount in usdc}, address {wallet})"]"#,
-            "The functions that the policy in force lets wallets call at the address.",
-        )
-        .optional(),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if let Some((policy, ..)) = super::policies::new_policy(logged.event) {
         return follow_policy(rows, policy, logged.time);
     }

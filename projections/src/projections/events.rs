@@ -6,55 +6,15 @@
 //! snapshots would. Only every [`SNAPSHOT_INTERVAL`]th event of an object stores all of its fields,
 //! which bounds the work however often the object changes.
 
+use crate::{
+    ApplyError, EVENTS, Filter, Kind, LOG_POSITION, ObjectType, Page, QueryError, Row, Rows,
+    UPDATED_AT, View, projection::stored_number,
+};
 use rusqlite::types::Value as Cell;
 use serde_json::{Map, Value, json};
 
-use crate::{
-    ApplyError, Column, Filter, Kind, ObjectType, Owner, Page, Projection, QueryError, Row, Rows,
-    View,
-    objects::{LOG_POSITION, UPDATED_AT},
-    projection::stored_number,
-};
-
-/// The types of the API events that are derived from the log.
-pub const EVENT_TYPES: &[&str] = &[
-    "client.updated",
-    "wallet.updated",
-    "deposit.updated",
-    "transaction.updated",
-    "book_transfer.updated",
-    "approval.updated",
-    "posting.created",
-];
-
 /// Any this many consecutive events of an object include one that stores all of its fields.
 const SNAPSHOT_INTERVAL: u64 = 32;
-
-/// Changes to API objects, in log order. Read it with [`View::event_page`].
-pub static EVENTS: Projection = Projection {
-    name: "events",
-    row: "event",
-    description: "Changes of API objects, one for each object that a log entry created or changed.",
-    key: &["position", "object_id", "type"],
-    owner: Some(Owner::Client),
-    columns: &[
-        Column::id("event", "The event's ID.").filterable(),
-        Column::time("time", "When the object changed."),
-        Column::one_of("type", EVENT_TYPES, "The event's type.").filterable(),
-        Column::id("object_id", "The ID of the object that changed.").filterable(),
-        Column::id("client", "The client whose object it is.").filterable().optional(),
-        Column::integer("version", "The event's number among those of its object, starting at 1."),
-        Column::json(
-            "previous",
-            r#"{"state":"confirming"}"#,
-            "The earlier values of at least the columns that changed. Null if the entry created the \
-             object.",
-        )
-        .optional(),
-    ],
-    // Populated by `Rows` whenever an object's projection is written.
-    apply: |_, _| Ok(()),
-};
 
 /// Records that the current entry created an object (`previous` is `None`) or overwrote some of its
 /// columns. `is_repeated` is whether the entry has already written to this object.

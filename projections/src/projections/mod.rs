@@ -35,41 +35,13 @@ mod signers;
 mod transfers;
 mod wallets;
 
-pub use accounts::{ACCOUNTS, HOLDS, SIDES};
-pub use balances::BALANCES;
-pub use book_transfers::BOOK_TRANSFERS;
-pub use clients::CLIENTS;
-pub use closing_prices::CLOSING_PRICES;
-pub use counterparties::COUNTERPARTIES;
-pub use daily_flows::{DAILY_FLOWS, Flow};
-pub use daily_screenings::DAILY_SCREENINGS;
-pub use days::DAILY_BALANCES;
-pub use deposits::DEPOSITS;
-pub use destinations::DESTINATIONS;
-pub use discrepancies::DISCREPANCIES;
-pub use entries::ENTRIES;
-pub use erasures::ERASURES;
 pub(crate) use events::record_change;
-pub use events::{EVENT_TYPES, EVENTS, ObjectEvent};
-pub use freezes::FREEZES;
-pub use governance::GOVERNANCE;
-pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
-pub use lists::{LISTED_ADDRESSES, LISTS};
-pub use name_requests::NAME_REQUESTS;
-pub use offline_sessions::OFFLINE_SESSIONS;
-pub use policies::POLICIES;
-pub use postings::{POSTINGS, StatementPage, StatementScope};
-pub use prices::PRICES;
-pub use proposals::{PROPOSALS, VOTES};
-pub use repeated_orders::REPEATED_ORDERS;
-pub use reserves::{RESERVE_REMARKS, RESERVES};
-pub use screenings::SCREENINGS;
-pub use security_events::SECURITY_EVENTS;
-pub use signers::SIGNERS;
-pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
-pub use wallets::{ADDRESSES, HOLDINGS, WALLETS};
 
-use crate::Projection;
+pub use daily_flows::Flow;
+pub use events::ObjectEvent;
+pub use postings::{StatementPage, StatementScope};
+
+use crate::{ApplyError, LoggedEvent, Projection, Rows};
 
 /// The version of the read model's format.
 ///
@@ -77,62 +49,75 @@ use crate::Projection;
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
 pub const FORMAT: i32 = 40;
 
-/// Every projection, in the order in which events are applied. The server,
-/// `strongroom-replay rebuild` and `strongroom-replay compare` all use this list.
-pub static PROJECTIONS: &[&Projection] = &[
-    &ENTRIES,
-    &GOVERNANCE,
-    &POLICIES,
-    &CLIENTS,
-    &ACCOUNTS,
-    &HOLDS,
-    &NAME_REQUESTS,
-    &WALLETS,
-    &HOLDINGS,
+/// Updates a projection's rows for one event.
+type Apply = fn(&Rows<'_>, &LoggedEvent<'_>) -> Result<(), ApplyError>;
+
+/// Lists the projections with their `apply` functions. Those without one are written by others.
+macro_rules! projections {
+    ($($projection:ident $(=> $apply:path)?,)*) => {
+        /// Every projection. The server, `strongroom-replay rebuild` and `strongroom-replay compare`
+        /// all use this list.
+        pub static PROJECTIONS: &[&Projection] = &[$(&crate::$projection),*];
+
+        /// The `apply` functions, in the order in which they run.
+        pub(crate) static APPLY: &[(&Projection, Apply)] = &[$($((&crate::$projection, $apply),)?)*];
+    };
+}
+
+projections! {
+    ENTRIES => entries::apply,
+    GOVERNANCE => governance::apply,
+    POLICIES => policies::apply,
+    CLIENTS => clients::apply,
+    ACCOUNTS => accounts::apply,
+    HOLDS,
+    NAME_REQUESTS => name_requests::apply,
+    WALLETS => wallets::apply,
+    HOLDINGS => wallets::apply_holdings,
     // Must follow `ACCOUNTS`, from which it reads account kinds.
-    &BALANCES,
-    &DAILY_BALANCES,
-    &ADDRESSES,
-    &DEPOSITS,
+    BALANCES => balances::apply,
+    DAILY_BALANCES => days::apply,
+    ADDRESSES => wallets::apply_address,
+    DEPOSITS => deposits::apply,
     // Must precede `TRANSFERS`, from which it reads what was paid before the event.
-    &DESTINATIONS,
+    DESTINATIONS => destinations::apply,
     // Must precede `TRANSFERS` and `BOOK_TRANSFERS`, in which it looks for an earlier order.
-    &REPEATED_ORDERS,
-    &TRANSFERS,
-    &ATTEMPTS,
-    &REFUSALS,
-    &PARTIAL_SIGNATURES,
+    REPEATED_ORDERS => repeated_orders::apply,
+    TRANSFERS => transfers::apply,
+    ATTEMPTS => transfers::apply_attempt,
+    REFUSALS => transfers::apply_refusal,
+    PARTIAL_SIGNATURES => transfers::apply_partial_signature,
     // Reads an account's new balance from `ACCOUNTS`, and its previous one from `POSTINGS`, so it
     // must be between them.
-    &DAILY_FLOWS,
+    DAILY_FLOWS => daily_flows::apply,
     // Must follow `ACCOUNTS`, from which it reads balances.
-    &POSTINGS,
-    &PROPOSALS,
-    &VOTES,
+    POSTINGS => postings::apply,
+    PROPOSALS => proposals::apply,
+    VOTES => proposals::apply_vote,
     // Must follow `PROPOSALS`, from which it reads the outcome.
-    &BOOK_TRANSFERS,
-    &KEYS,
-    &KEY_STEPS,
-    &KEY_BACKUPS,
-    &KEY_BACKUP_HISTORY,
-    &SIGNERS,
-    &OFFLINE_SESSIONS,
-    &FREEZES,
-    &PRICES,
-    &CLOSING_PRICES,
-    &SCREENINGS,
-    &DAILY_SCREENINGS,
-    &LISTS,
-    &LISTED_ADDRESSES,
-    &ERASURES,
-    &COUNTERPARTIES,
-    &DISCREPANCIES,
-    &RESERVES,
-    &RESERVE_REMARKS,
+    BOOK_TRANSFERS => book_transfers::apply,
+    KEYS => keys::apply,
+    KEY_STEPS => keys::apply_step,
+    KEY_BACKUPS => keys::apply_backup,
+    KEY_BACKUP_HISTORY,
+    SIGNERS => signers::apply,
+    OFFLINE_SESSIONS => offline_sessions::apply,
+    FREEZES => freezes::apply,
+    PRICES => prices::apply,
+    CLOSING_PRICES => closing_prices::apply,
+    SCREENINGS => screenings::apply,
+    DAILY_SCREENINGS => daily_screenings::apply,
+    LISTS => lists::apply,
+    LISTED_ADDRESSES => lists::apply_addresses,
+    ERASURES => erasures::apply,
+    COUNTERPARTIES => counterparties::apply,
+    DISCREPANCIES => discrepancies::apply,
+    RESERVES => reserves::apply,
+    RESERVE_REMARKS => reserves::apply_remark,
     // Must follow `PROPOSALS` and `FREEZES`, from which it reads who proposed what.
-    &SECURITY_EVENTS,
-    &EVENTS,
-];
+    SECURITY_EVENTS => security_events::apply,
+    EVENTS,
+}
 
 /// Maps the domain's name for a transfer or proposal state to the API's name, which is what the
 /// projections store.

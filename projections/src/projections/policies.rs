@@ -1,33 +1,16 @@
 //! The current policy and all earlier versions.
 
-use crate::{Column, Projection};
+use crate::{ApplyError, LoggedEvent, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{Event, governance::GovernanceEvent, policy::Policy};
 
-/// Every version of the policy. The newest is in force.
-pub static POLICIES: Projection = Projection {
-    name: "policies",
-    row: "policy",
-    description: "Policies that are or were in force. A policy says which transfers are allowed, \
-                  and who must approve them. The newest one is in force.",
-    key: &["version"],
-    owner: None,
-    columns: &[
-        Column::integer("version", "The policy's number. Each new policy has the next one."),
-        Column::time("in_force_since", "When the policy came into force."),
-        Column::json("policy", r#"{"version":1}"#, "The whole policy."),
-        Column::id("proposal", "The proposal by which a quorum approved the policy.").optional(),
-        Column::id("officer", "The officer who tightened the policy, which needs no quorum.")
-            .optional(),
-    ],
-    apply: |rows, logged| {
-        let Some((policy, proposal, officer)) = new_policy(logged.event) else { return Ok(()) };
-        rows.insert(json!({
-            "version": policy.version, "in_force_since": logged.time, "policy": policy,
-            "proposal": proposal, "officer": officer,
-        }))
-    },
-};
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((policy, proposal, officer)) = new_policy(logged.event) else { return Ok(()) };
+    rows.insert(json!({
+        "version": policy.version, "in_force_since": logged.time, "policy": policy,
+        "proposal": proposal, "officer": officer,
+    }))
+}
 
 /// Returns the policy that an event puts into force, with the values for the `proposal` and
 /// `officer` columns.

@@ -1,11 +1,8 @@
 //! Postings, which record every change to an account's balance, and account statements.
 
-use super::accounts::ACCOUNT_KINDS;
 use crate::{
-    ACCOUNTS, ApplyError, Column, Filter, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
-    Row, Rows, TRANSFERS, View,
-    objects::{LOG_POSITION, UPDATED_AT},
-    projection::joined,
+    ACCOUNTS, ApplyError, Filter, LoggedEvent, POSTINGS, Page, QueryError, Row, Rows, TRANSFERS,
+    View, projection::joined,
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -13,69 +10,7 @@ use strongroom_domain::{
     account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Purpose},
 };
 
-/// Every change to an account's balance, with the resulting balance.
-pub static POSTINGS: Projection = Projection {
-    name: "postings",
-    row: "posting",
-    description: "Changes of accounts' balances. Each balance is the account's previous one, plus `received`, minus \
-                  `paid` and `fee`.",
-    key: &["position", "number"],
-    owner: Some(Owner::Account),
-    columns: &[
-        Column::id("posting", "The posting's ID.").filterable(),
-        Column::integer("number", "The event's place in the entry, starting at 1."),
-        Column::id("account", "The account whose balance changed.").filterable(),
-        Column::id("client", "The client whose account it is.").filterable(),
-        Column::text("client_label", "Example Ltd", "What users call the client.")
-            .computed(
-                "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
-                 WHERE accounts.account = postings.account",
-            )
-            .optional(),
-        Column::one_of("account_kind", ACCOUNT_KINDS, "`house`: the account holds the institution's own funds."),
-        Column::boolean(
-            "restricted",
-            "Whether the account contains a deposit that compliance officers hold. Don't credit it to the client.",
-        ),
-        Column::asset("asset", "What the account holds: a network and a currency on it."),
-        Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
-        Column::amount("received", "What was credited to the account, in base units."),
-        Column::amount(
-            "paid",
-            "How much left the account, without the network's fee. If the client had an overdraft, what the account \
-             receives pays that first.",
-        ),
-        Column::amount("fee", "How much the account paid to the network."),
-        Column::amount("balance", "The account's balance afterwards."),
-        Column::amount(
-            "overdraft",
-            "What the client owes the institution afterwards, because a reorg reverted a deposit that was spent.",
-        ),
-        Column::one_of(
-            "purpose",
-            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal", "write_off", "overdraft_covered"],
-            "`network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. \
-             `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. \
-             `overdraft_covered`: funds that were no longer locked repaid an overdraft.",
-        ),
-        Column::text(
-            "external_id",
-            "withdrawal-4711",
-            "The external ID of the withdrawal or book transfer.",
-        )
-        .filterable()
-        .optional(),
-        Column::id("deposit", "The deposit that was credited or reverted.").filterable().optional(),
-        Column::id("transaction", "The transaction that was paid or reverted.").filterable().optional(),
-        Column::id("book_transfer", "The book transfer that was posted.").optional(),
-        Column::id("proposal", "The approval request of the book transfer or write-off.").filterable().optional(),
-        UPDATED_AT,
-        LOG_POSITION,
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Account(id), Event::Account(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -205,7 +140,7 @@ impl View<'_> {
         let balance_after = |until: Option<Date>| -> Result<Amount, QueryError> {
             let filter = Filter { until, ..of_account.clone() };
             let (newest, _) = self.page(&POSTINGS, &filter, Page::newest(1))?;
-            newest.first().map_or(Ok(Amount::ZERO), |row| row.read("balance"))
+            newest.first().map_or(Ok(Amount::ZERO), |row| Ok(row.read("balance")?))
         };
         // `Date::minus` saturates at 1970-01-01, which has no previous day.
         let opening = match scope.from.filter(|from| from.minus(1) != *from) {

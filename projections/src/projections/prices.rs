@@ -1,6 +1,6 @@
 //! Reference prices, which policies use to value amounts.
 
-use crate::{ApplyError, Column, Projection, Rows};
+use crate::{ApplyError, LoggedEvent, PRICES, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, Event, Timestamp,
@@ -8,45 +8,13 @@ use strongroom_domain::{
     price::{PriceEvent, Prices},
 };
 
-/// A row's fiat value. It is fixed at creation, because an index can't track changing prices.
-pub(super) const VALUE: Column = Column::amount(
-    "value",
-    "What `amount` was worth at creation, in hundredths of `currency`, rounded up. Null if there was no \
-     current price, which sorts below all values.",
-)
-.optional()
-.sortable_within("asset");
-
-pub(super) const CURRENCY: Column =
-    Column::text("currency", "usd", "The currency of `value`.").optional();
-
-/// Every reference price that was recorded.
-pub static PRICES: Projection = Projection {
-    name: "prices",
-    row: "price",
-    description: "Reference prices. Policies use them to compare a transfer's value with limits in \
-                  a currency such as US dollars.",
-    key: &["position"],
-    owner: None,
-    columns: &[
-        Column::time("recorded_at", "When the price was recorded."),
-        Column::asset("asset", "What has this price.").filterable(),
-        Column::text("currency", "usd", "The currency of the price."),
-        Column::amount(
-            "minor_units",
-            "The price of one whole unit of the asset, in the currency's smallest unit, such as \
-             cents.",
-        ),
-        Column::time("at", "When the asset had this price, by the clock of the price's source."),
-    ],
-    apply: |rows, logged| {
-        let Event::Price(PriceEvent::Quoted(quoted)) = logged.event else { return Ok(()) };
-        rows.insert(json!({
-            "recorded_at": logged.time, "asset": quoted.asset, "currency": quoted.currency,
-            "minor_units": quoted.minor_units, "at": quoted.at,
-        }))
-    },
-};
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Event::Price(PriceEvent::Quoted(quoted)) = logged.event else { return Ok(()) };
+    rows.insert(json!({
+        "recorded_at": logged.time, "asset": quoted.asset, "currency": quoted.currency,
+        "minor_units": quoted.minor_units, "at": quoted.at,
+    }))
+}
 
 /// Values an amount under the policy in force. Returns `None` if there is no current price.
 pub(super) fn valuation(

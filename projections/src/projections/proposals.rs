@@ -1,12 +1,6 @@
 //! Proposals (approval requests in the API) and their votes.
 
-use super::prices::{CURRENCY, VALUE};
-use crate::{
-    ACCOUNTS, ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows,
-    TRANSFERS, WALLETS,
-    objects::{LOG_POSITION, UPDATED_AT},
-    projection::joined,
-};
+use crate::{ACCOUNTS, ApplyError, LoggedEvent, RowMisfit, Rows, TRANSFERS, projection::joined};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -15,147 +9,7 @@ use strongroom_domain::{
     reasons,
 };
 
-/// Proposals with their subject, quorums and state.
-pub static PROPOSALS: Projection = Projection {
-    name: "proposals",
-    row: "proposal",
-    description: "Proposals. A proposal asks several users to approve something, for example a \
-                  transfer.",
-    key: &["proposal"],
-    owner: None,
-    columns: &[
-        Column::id("proposal", "The approval request's ID.").found_by(Lookup::ShortId),
-        Column::hash(
-            "leaf",
-            "The hash of the log entry that opened the request. The approval message contains it.",
-        ),
-        Column::time("opened_at", "When the request was opened.").found_by(Lookup::Days),
-        Column::one_of("kind", Subject::NAMES, "What the request is about.").filterable(),
-        Column::json(
-            "subject",
-            r#"{"unfreeze":{"freezes":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}}"#,
-            "What exactly users are asked to approve. If a book transfer has more than 10 accounts, its `from` and `to` \
-             are empty here: the entry of the log has them.",
-        ),
-        Column::object("book_transfer", BOOK_TRANSFER, "The size of a book transfer.").optional(),
-        Column::id("transaction", "The transaction, if `kind` is `transfer`.")
-            .found_by(Lookup::ShortId)
-            .optional(),
-        Column::id("client", "The client whose money the transfer pays.")
-            .found_by(Lookup::Through(&CLIENTS))
-            .filterable()
-            .optional(),
-        Column::text("client_label", "Example Ltd", "What users call the client.")
-            .computed("SELECT label FROM clients WHERE clients.client = proposals.client")
-            .optional(),
-        Column::id("wallet", "The wallet that pays the transfer.")
-            .found_by(Lookup::Through(&WALLETS))
-            .filterable()
-            .optional(),
-        Column::asset("asset", "What the transfer pays.").filterable().optional(),
-        Column::amount("amount", "How much the transfer pays.").optional(),
-        VALUE,
-        CURRENCY,
-        Column::address("destination", "The address that the transfer pays.")
-            .found_by(Lookup::Whole)
-            .filterable()
-            .optional(),
-        Column::text(
-            "external_id",
-            "withdrawal-4711",
-            "The external ID of the transaction or book transfer.",
-        )
-        .found_by(Lookup::Part)
-        .filterable()
-        .optional(),
-        Column::id(
-            "initiator",
-            "The user who opened the request, and who therefore can't approve it.",
-        ),
-        Column::integer("policy_version", "The policy that says who must approve."),
-        Column::integer("approvals_needed", "How many users must approve."),
-        Column::ids("group", "The users who can vote."),
-        Column::json(
-            "quorums",
-            r#"[{"approvals":2,"group":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}]"#,
-            "How many users of which groups must approve. Each user counts for one group.",
-        ),
-        Column::integer("delay_s", "How many seconds pass between the approval and its effect."),
-        Column::time("expires_at", "Until when users can vote.").sortable(),
-        Column::one_of(
-            "state",
-            &[
-                "pending",
-                "approved",
-                "rejected",
-                "expired",
-                "canceled",
-                "completed",
-                "failed",
-                "vetoed",
-            ],
-            "`pending`: approvers can vote. `approved`: the quorum is reached. `completed`: it has \
-             taken effect. `rejected`: approvers rejected it. `expired`: its deadline passed. \
-             `canceled`: it was withdrawn. `failed`: it was approved, but couldn't take effect. \
-             `vetoed`: a security officer stopped it after the approval.",
-        )
-        .filterable(),
-        Column::reason("reason", "Why it was vetoed or failed.").optional(),
-        Column::time("changed_at", "When the state last changed."),
-        Column::integer("vote_count", "The number of votes so far, for and against."),
-        Column::rows("votes", &VOTES, "All votes so far, oldest first."),
-        UPDATED_AT,
-        LOG_POSITION,
-    ],
-    apply,
-};
-
-const BOOK_TRANSFER: &[Column] = &[
-    Column::integer("accounts", "The number of accounts on both sides."),
-    Column::json(
-        "sums",
-        r#"{"litecoin-regtest/ltc":"1000000"}"#,
-        "How much of each asset the book transfer moves.",
-    ),
-];
-
-const _: () =
-    assert!(BookTransfer::MAX_LISTED == 10, "the description of `subject` contains this number");
-
-/// The signed votes on proposals.
-pub static VOTES: Projection = Projection {
-    name: "votes",
-    row: "proposal_vote",
-    description: "Votes on proposals. Each is signed with the user's own key.",
-    key: &["position"],
-    owner: None,
-    columns: &[
-        Column::id("proposal", "The proposal's ID.").filterable(),
-        Column::time("voted_at", "When the vote was recorded."),
-        Column::one_of("vote", &["approve", "reject"], "What the user voted.").filterable(),
-        Column::id("approver", "The user who voted."),
-        Column::boolean(
-            "auto_approver",
-            "Whether the approver is an auto-approver, not a human being.",
-        ),
-        Column::hash("key", "The public key with which the user signed, in hex."),
-        Column::text(
-            "signature",
-            "e5564300c360ac729086e2cc806e828a84877f1eb8e5d974d873e065224901555fb8821590a33bac",
-            "The user's signature, in hex.",
-        ),
-        Column::integer(
-            "bulk_size",
-            "How many proposals the signed text lists, if the user approved several together.",
-        )
-        .optional(),
-        Column::integer("log_position", "The position of the log entry that records the vote.")
-            .computed("votes.position"),
-    ],
-    apply: apply_vote,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Proposal(id), Event::Proposal(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -245,7 +99,7 @@ fn book_transfer_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, Apply
     Ok(json!({ "accounts": book_transfer.accounts(), "sums": sums }))
 }
 
-fn apply_vote(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply_vote(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let (Stream::Proposal(id), Event::Proposal(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };

@@ -3,6 +3,7 @@
 //! Signers remember external IDs for a week, and the API refuses older ones. So only a compromised
 //! server can cause a row here, and mirrors alert on it.
 
+use crate::{ApplyError, LoggedEvent, Rows};
 use rusqlite::OptionalExtension as _;
 use serde_json::json;
 use strongroom_domain::{
@@ -11,31 +12,13 @@ use strongroom_domain::{
     transfer::{self, Requested, TransferEvent},
 };
 
-use crate::{ApplyError, Column, LoggedEvent, Projection, Rows};
-
-/// Withdrawals and book transfers that repeat an external ID under another order date.
-pub static REPEATED_ORDERS: Projection = Projection {
-    name: "repeated_orders",
-    row: "repeated_order",
-    description: "Transactions and book transfers that reuse the external ID of an earlier one, which an \
-                  honest server never accepts.",
-    key: &["position"],
-    owner: None,
-    columns: &[
-        Column::id("repetition", "The ID of the later transaction or book transfer."),
-        Column::id("original", "The ID of the first one with this external ID."),
-        Column::time("repeated_at", "When the later one was recorded."),
-    ],
-    apply,
-};
-
 const EARLIER_TRANSFER: &str =
     "SELECT [transaction] FROM transfers INDEXED BY transfers_by_external_id
     WHERE external_id = ?1 AND client = ?2 ORDER BY row LIMIT 1";
 const EARLIER_BOOK_TRANSFER: &str =
     "SELECT book_transfer FROM book_transfers WHERE external_id = ?1 ORDER BY row LIMIT 1";
 
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let record = |repetition: String, query: &str, values: &[&str]| {
         let mut query = rows.db().prepare_cached(query)?;
         let original = query.query_row(rusqlite::params_from_iter(values), |row| row.get(0));

@@ -1,10 +1,7 @@
 //! The few events in the log that a security officer reviews, classified for the security monitor.
 
 use super::lists::is_listed;
-use crate::{
-    ApplyError, Column, DEPOSITS, FREEZES, GOVERNANCE, LoggedEvent, Lookup, PROPOSALS, Projection,
-    Row, Rows,
-};
+use crate::{ApplyError, DEPOSITS, FREEZES, GOVERNANCE, LoggedEvent, PROPOSALS, Row, Rows};
 use rusqlite::OptionalExtension as _;
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -22,54 +19,10 @@ use strongroom_domain::{
     transfer::TransferEvent,
 };
 
-/// Changes to access rights, the policy and keys, and everything that stopped a transfer.
-pub static SECURITY_EVENTS: Projection = Projection {
-    name: "security_events",
-    row: "security_event",
-    description: "Security events in the log: changes to access rights, the policy and keys, and everything \
-                  that stopped a transfer. Sign-ins aren't in the log: see the authentication events.",
-    key: &["position", "number", "stream"],
-    owner: None,
-    columns: &[
-        Column::integer("number", "The event's place in its log entry, starting at 1."),
-        Column::time("time", "When it happened.").found_by(Lookup::Days),
-        Column::text("kind", "change_rights", "What happened.").filterable(),
-        Column::one_of(
-            "category",
-            &["access", "policy", "keys", "sanctions", "reconciliation", "freezes"],
-            "What the event is about.",
-        )
-        .filterable(),
-        Column::one_of("severity", &["high", "medium", "info"], "How urgently to review it.")
-            .filterable(),
-        Column::text(
-            "actor",
-            "user:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
-            "Who caused it. For a change that a quorum approved, this is the user who proposed it.",
-        ),
-        Column::text(
-            "stream",
-            "transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
-            "The transfer, deposit, key or signer that it concerns, or the event's own stream.",
-        ),
-        Column::id("user", "The user or service account that it concerns.").optional(),
-        Column::id("proposal", "The proposal that a quorum approved.").optional(),
-        Column::ids("approvers", "The users who approved that proposal.").computed(
-            "SELECT json_group_array(approver ORDER BY row) FROM votes
-             WHERE votes.proposal = security_events.proposal AND +vote = 'approve'",
-        ),
-        Column::reason("reason", "Why the server or a signer acted.").optional(),
-        Column::text("note", "The host was stolen.", "The reason that a user gave.").optional(),
-        Column::json("details", r#"{"roles":["viewer"]}"#, "Further values, by kind of event.")
-            .optional(),
-    ],
-    apply,
-};
-
 /// An event's kind, category and severity, and its other cells.
 type Classified = (&'static str, &'static str, &'static str, Value);
 
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let mut events = classify(rows, logged)?.into_iter().chain(deposit_matches(rows, logged)?);
     events.try_for_each(|event| insert(rows, logged, event))
 }

@@ -1,6 +1,6 @@
 //! Signers, the builds that they run, and whether they are reachable.
 
-use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ApplyError, LoggedEvent, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
@@ -9,93 +9,7 @@ use strongroom_domain::{
     signer::{SignerBuild, SignerEvent as E},
 };
 
-/// Enrolled signers, including quarantined and retired ones.
-pub static SIGNERS: Projection = Projection {
-    name: "signers",
-    row: "signer",
-    description: "Signers: programs on separate hosts that hold keys. They check the log \
-                  themselves, and sign only what it shows as approved.",
-    key: &["signer"],
-    owner: None,
-    columns: &[
-        Column::id("signer", "The signer's id.").found_by(Lookup::ShortId),
-        Column::text("label", "Zurich 1", "What users call the signer.")
-            .found_by(Lookup::Part)
-            .optional()
-            .sortable(),
-        Column::hash(
-            "identity_key",
-            "The public key by which the server and other signers know this one, in hex (Ed25519).",
-        ),
-        Column::boolean(
-            "offline",
-            "Whether the signer is air-gapped, so that custodians carry the log to it.",
-        ),
-        Column::boolean(
-            "simulated_air_gap",
-            "Whether its air gap is only simulated, which bars it from wallets with real funds.",
-        ),
-        Column::one_of(
-            "state",
-            &["enrolled", "active", "unreachable"],
-            "`enrolled`: the server has never reached the signer. `active`: it responds. \
-             `unreachable`: it doesn't respond.",
-        ),
-        Column::reason("reason", "Why the server can't reach the signer.")
-            .optional(),
-        Column::id(
-            "quarantined_by",
-            "The officer who quarantined the signer. No other signer works with it.",
-        )
-        .optional(),
-        Column::text("quarantined_reason", "The host was stolen.", "Why it was quarantined.")
-            .optional(),
-        Column::boolean("retired", "Whether a quorum retired the signer."),
-        Column::hash("build", "The SHA-256 of the build that the signer last said it runs.")
-            .optional(),
-        Column::text(
-            "build_name",
-            "1.0.0",
-            "The name under which a quorum admitted the build.",
-        )
-        .optional()
-        .computed(
-            "SELECT listed.value FROM governance, json_each(governance.builds) AS listed
-                 WHERE listed.key = signers.build",
-        ),
-        Column::boolean(
-            "admitted",
-            "Whether the governance configuration lists the signer's build, or lists none. Otherwise the signer \
-             gets no new work.",
-        )
-        .computed(
-            "SELECT count(*) = 0 OR total(listed.key = signers.build) > 0
-             FROM governance, json_each(governance.builds) AS listed",
-        ),
-        Column::text(
-            "hsm",
-            "SoftHSM project SoftHSM v2 firmware 2.6",
-            "The manufacturer, model and firmware of the signer's HSM, as the signer last said.",
-        )
-        .optional(),
-        Column::json(
-            "sealing_waivers",
-            r#"["unproven_origin"]"#,
-            "The guarantees that the key that encrypts the signer's files may lack in its HSM, as \
-             the signer last reported. Null if it has no waivers.",
-        )
-        .optional(),
-        Column::ids("keys", "The keys of which the signer has a share, or all.").computed(
-            "SELECT json_group_array(key ORDER BY row) FROM keys
-             WHERE state IN ('unproven', 'active', 'quarantined') AND EXISTS
-             (SELECT 1 FROM json_each(keys.participants) WHERE value = signers.signer)",
-        ),
-        Column::time("changed_at", "When the state last changed."),
-    ],
-    apply,
-};
-
-fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = logged.event {
         return match &changed.change {
             SignerChange::Retire { signer } => rows.update(&[signer], json!({ "retired": true })),

@@ -13,11 +13,11 @@ use strongroom_domain::{Amount, Asset, Tokens, policy::CENTS};
 
 use crate::{Column, Kind, Projection, Row};
 
-/// The time of the last log entry that changed an object. [`crate::Rows`] maintains it.
-pub(crate) const UPDATED_AT: Column = Column::time("updated_at", "When the object last changed.");
+/// The time of the last log entry that changed an object. The projection engine maintains it.
+pub const UPDATED_AT: Column = Column::time("updated_at", "When the object last changed.");
 
-/// The position of the last log entry that changed an object. [`crate::Rows`] maintains it.
-pub(crate) const LOG_POSITION: Column =
+/// The position of the last log entry that changed an object. The projection engine maintains it.
+pub const LOG_POSITION: Column =
     Column::integer("log_position", "The position of the last log entry that changed the object.");
 
 /// The public form of a projection's rows.
@@ -30,10 +30,18 @@ pub struct ObjectType {
     pub projection: &'static Projection,
     /// The object's fields. The first is its `id`.
     pub fields: &'static [Field],
+    /// The fields under `unverified`, which are the row's live columns.
+    pub unverified: &'static [Field],
     /// The type of the event that reports each change, if there is one. Objects with events may
     /// have only stored columns and append-only lists as fields, because
-    /// [`crate::View::event_page`] reconstructs their earlier versions.
+    /// the event feed reconstructs their earlier versions.
     pub event_type: Option<&'static str>,
+}
+
+/// The struct of an API object, as clients read it.
+pub trait ApiObject {
+    /// The object's declaration.
+    const TYPE: &'static ObjectType;
 }
 
 /// A field of an [`ObjectType`].
@@ -72,21 +80,16 @@ pub enum Unit {
 }
 
 impl Field {
-    /// Exposes a column under its own name.
-    const fn new(column: &'static str) -> Self {
-        Self::renamed(column, column)
-    }
-
-    const fn renamed(name: &'static str, column: &'static str) -> Self {
+    const fn new(name: &'static str, column: &'static str) -> Self {
         Self { name, column, unit: None, items: None }
     }
 
-    const fn amount(column: &'static str, unit: Unit) -> Self {
-        Self { unit: Some(unit), ..Self::new(column) }
+    const fn in_unit(self, unit: Unit) -> Self {
+        Self { unit: Some(unit), ..self }
     }
 
-    const fn list(column: &'static str, items: &'static ItemType) -> Self {
-        Self { items: Some(items), ..Self::new(column) }
+    const fn with_items(self, items: &'static ItemType) -> Self {
+        Self { items: Some(items), ..self }
     }
 
     /// Returns the name of an amount's companion field in whole units.

@@ -1,11 +1,8 @@
 //! One row of a projection, as JSON.
 
-use crate::{
-    Column, Kind,
-    error::{QueryError, RowMisfit},
-};
+use crate::{CellError, Column, Kind};
 use alloy_primitives::U256;
-use serde::{Deserialize as _, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 use std::{fmt::Display, str::FromStr};
 use strongroom_domain::{Amount, Reason};
@@ -13,7 +10,7 @@ use strongroom_domain::{Amount, Reason};
 static NULL: Value = Value::Null;
 
 /// A row: its `position` and its columns by name.
-#[derive(Clone, PartialEq, Default, Debug, Serialize)]
+#[derive(Clone, PartialEq, Default, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Row(pub Map<String, Value>);
 
@@ -48,11 +45,9 @@ impl Row {
         self.get("position").as_u64().unwrap_or_default()
     }
 
-    /// Deserializes a column, typically into a domain type. Fails with [`QueryError::Corrupt`] if
-    /// the value doesn't match.
-    pub fn read<T: DeserializeOwned>(&self, column: &str) -> Result<T, QueryError> {
-        serde_json::from_value(self.get(column).clone())
-            .map_err(|error| QueryError::Corrupt(format!("column {column}: {error}")))
+    /// Deserializes a column, typically into a domain type.
+    pub fn read<T: DeserializeOwned>(&self, column: &str) -> Result<T, CellError> {
+        crate::typed::decode(column, self.get(column).clone())
     }
 
     /// Replaces each stored [`Reason`] with the result of `render`, including those in JSON columns
@@ -79,7 +74,7 @@ impl Row {
 
     /// Like [`Self::change_amount`], for a total over many postings or accounts. The same funds can
     /// be posted and reversed any number of times, so only 256 bits are sure to hold it.
-    pub(crate) fn change_total(
+    pub fn change_total(
         &mut self,
         path: &[&str],
         change: impl FnOnce(U256) -> Option<U256>,
@@ -88,7 +83,7 @@ impl Row {
     }
 
     /// Adds an amount to the total at `path`. See [`Self::change_total`].
-    pub(crate) fn add_to_total(&mut self, path: &[&str], amount: Amount) -> Result<(), RowMisfit> {
+    pub fn add_to_total(&mut self, path: &[&str], amount: Amount) -> Result<(), RowMisfit> {
         self.change_total(path, |total| total.checked_add(U256::from(amount.units())))
     }
 
@@ -138,3 +133,11 @@ fn render_at(value: &mut Value, path: &[&str], render: &dyn Fn(&Reason) -> Value
         *value = render(&reason);
     }
 }
+
+/// An event doesn't fit a row: a cell is missing or malformed, or a number would overflow or
+/// underflow.
+///
+/// [`Rows::change`](crate::Rows::change) reports this as [`ApplyError::Misfit`], naming the row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the event doesn't fit the row")]
+pub struct RowMisfit;

@@ -1,0 +1,339 @@
+//! Projection columns and their types.
+
+use crate::Projection;
+use serde_json::Value;
+use strongroom_domain::ClientId;
+
+/// A column of a projection. Tables, filters, JSON, CSV, OpenAPI and GraphQL are derived from it.
+#[derive(Clone, Copy)]
+pub struct Column {
+    /// The column's name in SQL and JSON.
+    pub name: &'static str,
+    /// The column's API documentation, written for a reader who is new to Strongroom.
+    pub description: &'static str,
+    /// The type of the column's values.
+    pub kind: Kind,
+    /// An example value for the documentation: a string, or JSON for [`Kind::Json`]. Other kinds
+    /// need none.
+    pub example: &'static str,
+    /// Whether the column is indexed, so that callers can filter by it.
+    pub filterable: bool,
+    /// Whether lists can be sorted by this column, using an index.
+    pub sortable: bool,
+    /// Another column that gets a compound index with this one, for lists that are filtered by that
+    /// column and sorted by this one.
+    pub sorted_within: Option<&'static str>,
+    /// How searches and date ranges use this column, if they do.
+    pub lookup: Option<Lookup>,
+    /// Whether every row has a value.
+    pub required: bool,
+    /// For a computed column, the SQL expression that is evaluated whenever a row is read. It may
+    /// refer to other projections. `None` for a column that isn't computed.
+    pub sql: Option<&'static str>,
+    /// The field names that lead to the reasons within a value, passing through any arrays. Empty
+    /// if the value is itself a reason, and `None` if it contains none.
+    pub reason_path: Option<&'static [&'static str]>,
+}
+
+/// How a search or a date range finds rows by a column.
+#[derive(Clone, Copy)]
+pub enum Lookup {
+    /// By substring, ignoring case and diacritics. A query of one or two characters matches only a
+    /// prefix, and only if the column is sortable.
+    Part,
+    /// By the full ID, or by its last eight characters, which the console displays.
+    ShortId,
+    /// By exact match. The column must be filterable.
+    Whole,
+    /// By anything that finds the referenced row of the given projection. The column holds that
+    /// row's key and must be filterable.
+    Through(&'static Projection),
+    /// By exact match in any of this row's child rows in the given projection, which must have this
+    /// row's key column and a filterable column of this name.
+    Among(&'static Projection),
+    /// By date range. The column must hold the time of the entry that created the row.
+    Days,
+}
+
+/// The type of a column's values.
+#[derive(Clone, Copy)]
+pub enum Kind {
+    /// A UUID.
+    Id,
+    /// A list of UUIDs.
+    Ids,
+    /// A string.
+    Text,
+    /// An integer number of an asset's base units, as a decimal string.
+    Amount,
+    /// An RFC 3339 timestamp in UTC.
+    Time,
+    /// An integer that fits in an `i64`. A larger one, such as a block height that a compromised
+    /// server invented, is stored as `i64::MAX`, so that it can't stop the projections.
+    Integer,
+    /// A boolean, stored as 0 or 1.
+    Boolean,
+    /// One of the given strings.
+    OneOf(&'static [&'static str]),
+    /// A [`Reason`](strongroom_domain::Reason) as the log stores it. Readers render it with
+    /// [`Row::render_reasons`](crate::Row::render_reasons).
+    Reason,
+    /// Arbitrary JSON.
+    Json,
+    /// A JSON object with the given fields.
+    Object(&'static [Column]),
+    /// A list of JSON objects with the given fields.
+    Objects(&'static [Column]),
+    /// The child rows in another projection, which hold this row's key in a column of the same
+    /// name.
+    Rows(&'static Projection),
+}
+
+impl Column {
+    const fn new(kind: Kind, name: &'static str, description: &'static str) -> Self {
+        Self {
+            name,
+            description,
+            kind,
+            example: "",
+            filterable: false,
+            sortable: false,
+            sorted_within: None,
+            lookup: None,
+            required: true,
+            sql: None,
+            reason_path: None,
+        }
+    }
+
+    pub(crate) const fn unnamed(kind: Kind) -> Self {
+        Self::new(kind, "", "")
+    }
+
+    /// Sets the example for the API documentation.
+    #[must_use]
+    pub const fn example(self, example: &'static str) -> Self {
+        Self { example, ..self }
+    }
+
+    /// Restricts a string column to `values`.
+    #[must_use]
+    pub const fn among(self, values: &'static [&'static str]) -> Self {
+        Self { kind: Kind::OneOf(values), ..self }
+    }
+
+    /// Declares a UUID column.
+    pub const fn id(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Id, name, description)
+    }
+
+    /// Declares a column that holds a list of UUIDs.
+    pub const fn ids(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Ids, name, description)
+    }
+
+    /// Declares a string column. `example` appears in the API documentation.
+    pub const fn text(
+        name: &'static str,
+        example: &'static str,
+        description: &'static str,
+    ) -> Self {
+        Self { example, ..Self::new(Kind::Text, name, description) }
+    }
+
+    /// Declares a string column that holds an asset, such as `litecoin-regtest/ltc`.
+    pub const fn asset(name: &'static str, description: &'static str) -> Self {
+        Self::text(name, "litecoin-regtest/ltc", description)
+    }
+
+    /// Declares a string column that holds a blockchain address.
+    pub const fn address(name: &'static str, description: &'static str) -> Self {
+        Self::text(name, "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", description)
+    }
+
+    /// Declares a string column that holds a hash, or a key of the same length, in hex.
+    pub const fn hash(name: &'static str, description: &'static str) -> Self {
+        let example = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
+        Self::text(name, example, description)
+    }
+
+    /// Declares a column that holds an amount in base units.
+    pub const fn amount(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Amount, name, description)
+    }
+
+    /// Declares a timestamp column.
+    pub const fn time(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Time, name, description)
+    }
+
+    /// Declares a column of 64-bit integers. Amounts don't fit, so use [`Self::amount`] for them.
+    pub const fn integer(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Integer, name, description)
+    }
+
+    /// Declares a boolean column.
+    pub const fn boolean(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Boolean, name, description)
+    }
+
+    /// Declares a string column that accepts only `values`.
+    pub const fn one_of(
+        name: &'static str,
+        values: &'static [&'static str],
+        description: &'static str,
+    ) -> Self {
+        Self::new(Kind::OneOf(values), name, description)
+    }
+
+    /// Declares a column that holds a stored reason. See [`Kind::Reason`].
+    pub const fn reason(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Reason, name, description).with_reasons_at(&[])
+    }
+
+    /// Declares a column of arbitrary JSON. `example` must be JSON too.
+    pub const fn json(
+        name: &'static str,
+        example: &'static str,
+        description: &'static str,
+    ) -> Self {
+        Self { example, ..Self::new(Kind::Json, name, description) }
+    }
+
+    /// Declares a column that holds a JSON object with `fields`.
+    pub const fn object(
+        name: &'static str,
+        fields: &'static [Self],
+        description: &'static str,
+    ) -> Self {
+        Self::new(Kind::Object(fields), name, description)
+    }
+
+    /// Declares a column that holds a list of JSON objects with `fields`.
+    pub const fn objects(
+        name: &'static str,
+        fields: &'static [Self],
+        description: &'static str,
+    ) -> Self {
+        Self::new(Kind::Objects(fields), name, description)
+    }
+
+    /// Declares a column that embeds the child rows in `projection`. See [`Kind::Rows`].
+    pub const fn rows(
+        name: &'static str,
+        projection: &'static Projection,
+        description: &'static str,
+    ) -> Self {
+        Self::new(Kind::Rows(projection), name, description)
+    }
+
+    /// Indexes the column, so that callers can filter by it.
+    #[must_use]
+    pub const fn filterable(self) -> Self {
+        Self { filterable: true, ..self }
+    }
+
+    /// Adds an index by which lists can be sorted.
+    #[must_use]
+    pub const fn sortable(self) -> Self {
+        Self { sortable: true, ..self }
+    }
+
+    /// Like [`Self::sortable`], with an additional index for lists filtered by the column `filter`.
+    ///
+    /// Use it if all matching rows can lie at the far end of the sort order, as those of a cheap
+    /// asset do when sorted by value.
+    #[must_use]
+    pub const fn sortable_within(self, filter: &'static str) -> Self {
+        Self { sortable: true, sorted_within: Some(filter), ..self }
+    }
+
+    /// Includes the column in searches or date ranges, as `lookup` specifies.
+    #[must_use]
+    pub const fn found_by(self, lookup: Lookup) -> Self {
+        Self { lookup: Some(lookup), ..self }
+    }
+
+    /// Allows null values. Columns are required by default.
+    #[must_use]
+    pub const fn optional(self) -> Self {
+        Self { required: false, ..self }
+    }
+
+    /// Computes the column from the expression `sql` on every read, instead of storing it.
+    #[must_use]
+    pub const fn computed(self, sql: &'static str) -> Self {
+        Self { sql: Some(sql), ..self }
+    }
+
+    /// Sets [`Self::reason_path`].
+    #[must_use]
+    pub const fn with_reasons_at(self, path: &'static [&'static str]) -> Self {
+        Self { reason_path: Some(path), ..self }
+    }
+
+    /// Returns whether the projection's table stores the column. Other columns are computed, or
+    /// read from another projection.
+    pub const fn is_stored(&self) -> bool {
+        self.sql.is_none() && !matches!(self.kind, Kind::Rows(_))
+    }
+
+    /// Returns whether date ranges apply to this column.
+    pub const fn has_days(&self) -> bool {
+        matches!(self.lookup, Some(Lookup::Days))
+    }
+
+    /// Parses a filter value for this column. The error states what was expected.
+    pub fn parse(&self, text: &str) -> Result<Value, ColumnError> {
+        let column = self.name;
+        let value = || text.to_owned();
+        match self.kind {
+            Kind::Id if text.parse::<ClientId>().is_err() => {
+                Err(ColumnError::NotId { column, value: value() })
+            }
+            Kind::OneOf(allowed) if !allowed.contains(&text) => {
+                Err(ColumnError::NotAllowed { column, value: value(), allowed })
+            }
+            Kind::Id | Kind::Text | Kind::Amount | Kind::Time | Kind::OneOf(_) => Ok(text.into()),
+            Kind::Integer => text
+                .parse::<u64>()
+                .map(Value::from)
+                .map_err(|_| ColumnError::NotInteger { column, value: value() }),
+            Kind::Boolean => text
+                .parse::<bool>()
+                .map(Value::from)
+                .map_err(|_| ColumnError::NotBoolean { column, value: value() }),
+            Kind::Ids
+            | Kind::Reason
+            | Kind::Json
+            | Kind::Object(_)
+            | Kind::Objects(_)
+            | Kind::Rows(_) => Err(ColumnError::NotFilterable { column }),
+        }
+    }
+}
+
+/// Why a value is invalid for a column. `column` is the column's name, and `value` the rejected
+/// input.
+#[expect(missing_docs, reason = "each variant documents its fields")]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ColumnError {
+    /// The value isn't a lowercase, hyphenated UUID.
+    #[error("{column} can't be `{value}`: expected a lower-case hyphenated UUID")]
+    NotId { column: &'static str, value: String },
+    /// The value isn't one of those in `allowed`.
+    #[error("{column} can't be `{value}`: expected {}", allowed.join(", "))]
+    NotAllowed { column: &'static str, value: String, allowed: &'static [&'static str] },
+    /// The value isn't a non-negative integer.
+    #[error("{column} can't be `{value}`: expected a whole number")]
+    NotInteger { column: &'static str, value: String },
+    /// The value is neither `true` nor `false`.
+    #[error("{column} can't be `{value}`: expected true or false")]
+    NotBoolean { column: &'static str, value: String },
+    /// The column holds structured data, which can't be used in a filter.
+    #[error("rows can't be filtered by {column}")]
+    NotFilterable { column: &'static str },
+    /// A JSON value or a stored cell isn't of the column's kind.
+    #[error("{column} can't be {value}")]
+    WrongKind { column: &'static str, value: String },
+}

@@ -9,6 +9,7 @@
 
 mod column;
 mod comparison;
+mod details;
 mod filter;
 pub mod objects;
 mod orders;
@@ -20,6 +21,7 @@ mod typed;
 
 pub use column::{Column, ColumnError, Kind, Lookup};
 pub use comparison::{LoggedWithdrawal, OrderMatch};
+pub use details::{AccountDetails, ClientDetails, CosignerStatus, TransferDetails, WalletDetails};
 pub use filter::{Filter, Sort};
 pub use objects::{
     ACCOUNT, ADDRESS, APPROVAL, ApiObject, BOOK_TRANSFER, CLIENT, DEPOSIT, Field, ItemType,

@@ -1,11 +1,16 @@
 //! Indexes of the log: its entries, API events and security events.
 
 use crate::{
-    Lookup, Owner, Projection, RenderedReason, TypedRow as _,
-    typed::{one_of, row},
+    Column, Kind, Lookup, Owner, Projection, RenderedReason, TypedRow as _,
+    typed::{column_types, one_of, row},
 };
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use strongroom_domain::{ClientId, Digest, ProposalId, Timestamp, UserId};
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    ClientId, Digest, DiscrepancyId, ProposalId, Timestamp, UserId, freeze::FreezeScope,
+    governance::Role, policy::Label, reconciliation::DiscrepancyKind,
+};
 use uuid::Uuid;
 
 /// An index of the log, with one row per event.
@@ -127,7 +132,7 @@ row! {
         /// The reason that a user gave.
         note: Option<String> [example("The host was stolen.")],
         /// Further values, by kind of event.
-        details: Option<Map<String, Value>> [example(r#"{"roles":["viewer"]}"#)],
+        details: Option<SecurityDetails> [example(r#"{"roles":["viewer"]}"#)],
     }
 }
 
@@ -151,3 +156,40 @@ one_of! {
         Info = "info",
     }
 }
+
+/// The further values of a security event. Each kind of event has only some.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct SecurityDetails {
+    /// The roles that a user or service account was granted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub roles: Option<BTreeSet<Role>>,
+    /// The roles that those replace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous_roles: Option<BTreeSet<Role>>,
+    /// The groups that a user was given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<BTreeSet<Label>>,
+    /// The groups that those replace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous_groups: Option<BTreeSet<Label>>,
+    /// The version of a new policy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// The discrepancy that was found or resolved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discrepancy: Option<DiscrepancyId>,
+    /// What differs in a new discrepancy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<DiscrepancyKind>,
+    /// The number on the sealed bag at an offline signing session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seal: Option<Label>,
+    /// What a freeze covers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<FreezeScope>,
+    /// The same, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub covers: Option<String>,
+}
+
+column_types! { SecurityDetails => Column::unnamed(Kind::Json); }

@@ -1,0 +1,70 @@
+//! Rows with their related data, as `GET /…/{id}/details` returns them.
+
+use crate::{
+    AccountRow, AddressRow, AttemptRow, ClientRow, EntryRow, HoldRow, PartialSignatureRow,
+    ProposalRow, RefusalRow, TransferRow, WalletRow, typed::nested,
+};
+use serde::Deserialize;
+use strongroom_domain::{SignerId, policy::Label};
+
+/// A client with its accounts.
+#[derive(Clone, Deserialize)]
+pub struct ClientDetails {
+    /// The client.
+    pub client: ClientRow,
+    /// Its newest accounts.
+    pub accounts: Vec<AccountRow>,
+}
+
+/// An account with its holds and addresses.
+#[derive(Clone, Deserialize)]
+pub struct AccountDetails {
+    /// The account.
+    pub account: AccountRow,
+    /// The funds that open transfers have locked.
+    pub holds: Vec<HoldRow>,
+    /// Its newest deposit addresses.
+    pub addresses: Vec<AddressRow>,
+}
+
+/// A wallet with its addresses.
+#[derive(Clone, Deserialize)]
+pub struct WalletDetails {
+    /// The wallet.
+    pub wallet: WalletRow,
+    /// Its newest addresses.
+    pub addresses: Vec<AddressRow>,
+}
+
+/// A transfer with its history. Lists are oldest first.
+#[derive(Clone, Deserialize)]
+pub struct TransferDetails {
+    /// The transfer.
+    pub transaction: TransferRow,
+    /// Its approval request, once that is opened.
+    pub proposal: Option<ProposalRow>,
+    /// Its on-chain transactions.
+    pub attempts: Vec<AttemptRow>,
+    /// Signers' refusals to sign an attempt.
+    pub refusals: Vec<RefusalRow>,
+    /// The signatures of a multisig wallet's cosigners.
+    pub partial_signatures: Vec<PartialSignatureRow>,
+    /// Who can sign the newest attempt of a multisig wallet.
+    pub cosigners: Vec<CosignerStatus>,
+    /// The events of the transfer, its proposal and its screening.
+    pub entries: Vec<EntryRow>,
+}
+
+nested! {
+    /// A cosigner of a multisig wallet's transfer.
+    pub struct CosignerStatus {
+        /// The cosigner's 1-based position in the wallet's descriptor.
+        place: usize,
+        /// The cosigner's name, if it isn't a signer.
+        name: Option<Label> [example("vault-zurich")],
+        /// The signer that holds the cosigner's key, if one does.
+        signer: Option<SignerId>,
+        /// Whether the cosigner has signed the newest attempt.
+        signed: bool,
+    }
+}

@@ -5,7 +5,7 @@
 //! rows for one event.
 
 use crate::{
-    LoggedEvent, Rows,
+    LoggedEvent,
     error::RunError,
     projection::{AppliedEntry, stored_number},
     projections::{APPLY, PROJECTIONS},
@@ -64,9 +64,8 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
         }
         let applied = entry.applied();
         for logged in entry.events() {
-            for (projection, apply) in APPLY {
-                apply(&Rows::new(db, projection, applied), &logged)
-                    .map_err(|error| error.at(position))?;
+            for apply in APPLY {
+                apply(db, applied, &logged).map_err(|error| error.at(position))?;
             }
         }
         head = entry.recorded.head;

@@ -3,9 +3,10 @@
 //! reports the written rows.
 
 use crate::{
-    Row, Rows,
+    Row,
     apply::{self, Entry},
     error::{OpenError, RunError},
+    projection::JsonRows,
     projections::PROJECTIONS,
     schema,
 };
@@ -71,7 +72,7 @@ impl Changes {
             else {
                 continue;
             };
-            let rows = Rows::new(&self.db, projection, applied);
+            let rows = JsonRows::new(&self.db, projection, applied);
             let content = rows.numbered(row).map_err(|error| error.at(position))?;
             changes.push(RowChange {
                 projection: projection.name,

@@ -8,7 +8,7 @@
 //! # use std::{fs::File, io::BufReader};
 //! use std::{sync::Arc, time::Duration};
 //! # use strongroom_eventlog::export::ExportReader;
-//! use strongroom_projections::{Filter, Page, Projections, SIGNERS};
+//! use strongroom_projections::{Filter, Page, Projections, SIGNERS, SignerRow, SignerState};
 //! # use strongroom_store::{Append, AppendLog as _};
 //! # use strongroom_store_testkit::MemoryLog;
 //! use tokio::time::Instant;
@@ -31,14 +31,14 @@
 //!     .read(|view| view.page(&SIGNERS, &Filter::default(), Page::oldest(100)))
 //!     .await?;
 //! assert_eq!(signers.len(), 5);
-//! assert_eq!(signers[0].text("state"), "enrolled");
+//! assert_eq!(signers[0].cell(SignerRow::state)?, SignerState::Enrolled);
 //! # Ok(())
 //! # }
 //! ```
 //!
 //! # Where to start
 //!
-//! - [`Projection`]: a table's columns, and how events change its rows. [`PROJECTIONS`] lists them
+//! - [`Projection`]: a table's columns and keys. [`PROJECTIONS`] lists them
 //!   all.
 //! - [`Projections`]: the read model (`read.db`), which [`Projections::run`] keeps up to date.
 //! - [`View`]: queries a snapshot of the read model.
@@ -59,6 +59,7 @@ mod projections;
 mod read_model;
 mod reader;
 mod rebuild;
+mod rows;
 mod schema;
 mod search;
 mod totals;
@@ -71,11 +72,12 @@ pub use period::{
     AssetHistory, DateRange, IntradayHistory, PeriodSummary, PolicyVersion, RollForward,
     SignedAmount, ValuationBasis, ValuedAmount,
 };
-pub use projection::{LoggedEvent, Rows};
+use projection::LoggedEvent;
 pub use projections::*;
 pub use read_model::Projections;
 pub use reader::ReadOnly;
 pub use rebuild::Rebuild;
+use rows::Rows;
 pub use strongroom_api_types::*;
 pub use totals::Balance;
 pub use view::{PAGE_LIMIT, Page, RowPage, View};

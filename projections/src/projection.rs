@@ -1,5 +1,4 @@
-//! The table of a projection, and the interface through which its `apply` function reads and
-//! writes rows.
+//! The table of a projection, and the reads and writes of its rows as JSON.
 
 use crate::{
     Column, Kind, LOG_POSITION, ObjectType, Projection, Row, RowMisfit, UPDATED_AT,
@@ -11,6 +10,7 @@ use std::fmt::{Display, Write as _};
 use strongroom_domain::{
     Command, Digest, Event, Head, Stream, Timestamp,
     labels::{LabelEvent, LabelTarget},
+    policy::Label,
 };
 
 /// The index of a projection's first own column in its table and in queries, after `row` and
@@ -19,28 +19,28 @@ pub(crate) const FIRST_OWN_COLUMN: usize = 2;
 
 /// An event together with the log entry that contains it.
 #[derive(Clone, Copy, Debug)]
-pub struct LoggedEvent<'a> {
+pub(crate) struct LoggedEvent<'a> {
     /// The entry's position and hash.
-    pub head: Head,
+    pub(crate) head: Head,
     /// The entry's timestamp.
-    pub time: Timestamp,
+    pub(crate) time: Timestamp,
     /// The entry's command.
-    pub command: &'a Command,
+    pub(crate) command: &'a Command,
     /// Who issued the command.
-    pub actor: &'a str,
+    pub(crate) actor: &'a str,
     /// The event's index within the entry, starting at 1.
-    pub number: usize,
+    pub(crate) number: usize,
     /// The stream to which the event belongs.
-    pub stream: Stream,
+    pub(crate) stream: Stream,
     /// The event to apply.
-    pub event: &'a Event,
+    pub(crate) event: &'a Event,
 }
 
 impl LoggedEvent<'_> {
-    /// If the event changes a label, returns its target and the update for the target's row.
-    pub(crate) fn new_label(&self) -> Option<(LabelTarget, Value)> {
+    /// If the event changes a label, returns its target and the new label.
+    pub(crate) fn new_label(&self) -> Option<(LabelTarget, Label)> {
         let Event::Label(LabelEvent::LabelChanged(changed)) = self.event else { return None };
-        Some((changed.labeled, json!({ "label": changed.label })))
+        Some((changed.labeled, changed.label.clone()))
     }
 }
 
@@ -134,7 +134,7 @@ impl AppliedEntry {
     ///
     /// The ID depends on the entry's hash, so it is the same on every host and isn't reused after a
     /// rollback. It starts with the position, which keeps writes to its index local.
-    pub(crate) fn derive_id(self, kind: &str, key: &str) -> String {
+    pub(crate) fn derive_id(self, kind: &str, key: &str) -> uuid::Uuid {
         let digest =
             Digest::tagged("strongroom/object/v1", &[&self.head.leaf.to_string(), kind, key]);
         let position = self.head.position.get().to_be_bytes().into_iter().skip(2);
@@ -142,7 +142,7 @@ impl AppliedEntry {
         for (to, from) in bytes.iter_mut().zip(position.chain(digest.0)) {
             *to = from;
         }
-        uuid::Builder::from_custom_bytes(bytes).into_uuid().to_string()
+        uuid::Builder::from_custom_bytes(bytes).into_uuid()
     }
 }
 
@@ -151,13 +151,13 @@ impl AppliedEntry {
 /// If the rows are API objects, each write also maintains `updated_at` and `log_position`, and
 /// records an event.
 #[derive(Clone, Copy)]
-pub struct Rows<'a> {
+pub(crate) struct JsonRows<'a> {
     db: &'a Connection,
     projection: &'static Projection,
     entry: AppliedEntry,
 }
 
-impl<'a> Rows<'a> {
+impl<'a> JsonRows<'a> {
     pub(crate) const fn new(
         db: &'a Connection,
         projection: &'static Projection,
@@ -166,11 +166,9 @@ impl<'a> Rows<'a> {
         Self { db, projection, entry }
     }
 
-    /// Returns the rows of another projection, to read them or to populate a projection whose own
-    /// `apply` function does nothing. Projections that precede this one in [`crate::PROJECTIONS`]
-    /// have already applied the current event.
+    /// Returns the rows of another projection.
     #[must_use]
-    pub const fn for_projection(&self, projection: &'static Projection) -> Self {
+    pub(crate) const fn for_projection(&self, projection: &'static Projection) -> Self {
         Self { db: self.db, projection, entry: self.entry }
     }
 
@@ -184,7 +182,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Inserts a row. Optional columns may be omitted.
-    pub fn insert(&self, mut row: Value) -> Result<(), ApplyError> {
+    pub(crate) fn insert(&self, mut row: Value) -> Result<(), ApplyError> {
         if let Some(object) = ObjectType::for_projection(self.projection) {
             let names = [object.id_column(), "client"].into_iter();
             let identity = names.filter_map(|name| Some((name.to_owned(), row.get(name)?.clone())));
@@ -222,7 +220,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Updates the given columns of a row, which must exist.
-    pub fn update(&self, key: &[&dyn Display], changes: Value) -> Result<(), ApplyError> {
+    pub(crate) fn update(&self, key: &[&dyn Display], changes: Value) -> Result<(), ApplyError> {
         let mut cells = self.projection.cells(changes)?;
         if cells.is_empty() {
             return Ok(());
@@ -305,7 +303,7 @@ impl<'a> Rows<'a> {
     /// Reads a row, which must exist, passes it to `change`, and writes back what changed. `change`
     /// fails if the event is inconsistent with the row, for example because an amount would fall
     /// below zero.
-    pub fn change(
+    pub(crate) fn change(
         &self,
         key: &[&dyn Display],
         change: impl FnOnce(&mut Row) -> Result<(), RowMisfit>,
@@ -322,7 +320,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Removes a row and returns it, if it exists.
-    pub fn take(&self, key: &[&dyn Display]) -> Result<Option<Row>, ApplyError> {
+    pub(crate) fn take(&self, key: &[&dyn Display]) -> Result<Option<Row>, ApplyError> {
         let row = self.find(key)?;
         if row.is_some() {
             let name = self.projection.name;
@@ -334,17 +332,21 @@ impl<'a> Rows<'a> {
     }
 
     /// Reads a row, if it exists.
-    pub fn find(&self, key: &[&dyn Display]) -> Result<Option<Row>, ApplyError> {
+    pub(crate) fn find(&self, key: &[&dyn Display]) -> Result<Option<Row>, ApplyError> {
         self.read(&self.projection.key_condition(), text_cells(key))
     }
 
     /// Reads a row, which must exist.
-    pub fn get(&self, key: &[&dyn Display]) -> Result<Row, ApplyError> {
+    pub(crate) fn get(&self, key: &[&dyn Display]) -> Result<Row, ApplyError> {
         self.find(key)?.ok_or_else(|| self.missing(key))
     }
 
     /// Reads the newest row that has this value in a filterable column.
-    pub fn newest(&self, column: &str, value: &dyn Display) -> Result<Option<Row>, ApplyError> {
+    pub(crate) fn newest(
+        &self,
+        column: &str,
+        value: &dyn Display,
+    ) -> Result<Option<Row>, ApplyError> {
         let condition = format!("[{column}] = ? ORDER BY row DESC LIMIT 1");
         self.read(&condition, text_cells(&[value]))
     }
@@ -390,7 +392,7 @@ fn to_row(
 
 /// Merges the columns of two JSON objects, so that a single statement writes them. Each statement
 /// rewrites the whole row.
-pub(crate) fn joined(mut columns: Value, further_columns: Value) -> Value {
+fn joined(mut columns: Value, further_columns: Value) -> Value {
     if let (Value::Object(columns), Value::Object(further)) = (&mut columns, further_columns) {
         columns.extend(further);
     }

@@ -1,7 +1,7 @@
 //! Aggregates over all rows: the counters that reconciliation compares with the log, and the trial
 //! balance, in which total debits must equal total credits.
 
-use crate::{BALANCES, Sides, View, error::QueryError};
+use crate::{BALANCES, BalanceRow, Sides, View, error::QueryError};
 use std::collections::BTreeMap;
 use strongroom_domain::{Amount, Asset, wallet::Tier};
 
@@ -76,15 +76,12 @@ impl View<'_> {
     pub fn balances(&self) -> Result<BTreeMap<Asset, Balance>, QueryError> {
         let mut balances = BTreeMap::new();
         self.each(&BALANCES, |row| {
-            let balance = Balance {
-                custody: row.read("custody")?,
-                clients: row.read("clients")?,
-                house: row.read("house")?,
-                overdraft: row.read("overdraft")?,
-                fees: row.read("fees")?,
-                ..Balance::default()
-            };
-            balances.insert(row.read("asset")?, balance);
+            let BalanceRow { asset, custody, clients, house, overdraft, fees, .. } =
+                row.clone().parse()?;
+            balances.insert(
+                asset,
+                Balance { custody, clients, house, overdraft, fees, ..Balance::default() },
+            );
             Ok(())
         })?;
         // Most wallets are hot, so only warm and cold holdings are summed.

@@ -1,11 +1,9 @@
 //! One row of a projection, as JSON.
 
 use crate::{CellError, Column, Kind};
-use alloy_primitives::U256;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
-use std::{fmt::Display, str::FromStr};
-use strongroom_domain::{Amount, Reason};
+use strongroom_domain::Reason;
 
 static NULL: Value = Value::Null;
 
@@ -60,47 +58,6 @@ impl Row {
     pub fn set(&mut self, column: &str, value: impl Into<Value>) {
         self.0.insert(column.to_owned(), value.into());
     }
-
-    /// Updates the amount at `path`, which may lead into an object: `["custody", "debits"]`. Fails
-    /// if there is no such amount or `change` returns `None`. This can't be done in SQL, because
-    /// SQLite's integers have only 64 bits.
-    pub fn change_amount(
-        &mut self,
-        path: &[&str],
-        change: impl FnOnce(Amount) -> Option<Amount>,
-    ) -> Result<(), RowMisfit> {
-        self.change_number(path, change)
-    }
-
-    /// Like [`Self::change_amount`], for a total over many postings or accounts. The same funds can
-    /// be posted and reversed any number of times, so only 256 bits are sure to hold it.
-    pub fn change_total(
-        &mut self,
-        path: &[&str],
-        change: impl FnOnce(U256) -> Option<U256>,
-    ) -> Result<(), RowMisfit> {
-        self.change_number(path, change)
-    }
-
-    /// Adds an amount to the total at `path`. See [`Self::change_total`].
-    pub fn add_to_total(&mut self, path: &[&str], amount: Amount) -> Result<(), RowMisfit> {
-        self.change_total(path, |total| total.checked_add(U256::from(amount.units())))
-    }
-
-    fn change_number<T: FromStr + Display>(
-        &mut self,
-        path: &[&str],
-        change: impl FnOnce(T) -> Option<T>,
-    ) -> Result<(), RowMisfit> {
-        let (column, fields) = path.split_first().ok_or(RowMisfit)?;
-        let mut cell = self.0.get_mut(*column).ok_or(RowMisfit)?;
-        for field in fields {
-            cell = cell.get_mut(*field).ok_or(RowMisfit)?;
-        }
-        let number: T = cell.as_str().ok_or(RowMisfit)?.parse().map_err(|_| RowMisfit)?;
-        *cell = change(number).ok_or(RowMisfit)?.to_string().into();
-        Ok(())
-    }
 }
 
 fn render_fields(
@@ -137,7 +94,13 @@ fn render_at(value: &mut Value, path: &[&str], render: &dyn Fn(&Reason) -> Value
 /// An event doesn't fit a row: a cell is missing or malformed, or a number would overflow or
 /// underflow.
 ///
-/// [`Rows::change`](crate::Rows::change) reports this as [`ApplyError::Misfit`], naming the row.
+/// The projection engine reports it with the name of the row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the event doesn't fit the row")]
 pub struct RowMisfit;
+
+impl From<CellError> for RowMisfit {
+    fn from(_: CellError) -> Self {
+        Self
+    }
+}

@@ -10,6 +10,23 @@ use strongroom_domain::Amount;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub struct RunningTotal(pub U256);
 
+impl RunningTotal {
+    /// Adds an amount. `None` on overflow.
+    pub fn checked_add(self, amount: Amount) -> Option<Self> {
+        self.0.checked_add(U256::from(amount.units())).map(Self)
+    }
+
+    /// Subtracts an amount. `None` if that is more than the total.
+    pub fn checked_sub(self, amount: Amount) -> Option<Self> {
+        self.0.checked_sub(U256::from(amount.units())).map(Self)
+    }
+
+    /// Returns the total, or the largest amount if it is larger.
+    pub fn saturated(self) -> Amount {
+        Amount::new(self.0.saturating_to())
+    }
+}
+
 impl Serialize for RunningTotal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&self.0)

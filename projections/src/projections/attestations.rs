@@ -1,29 +1,37 @@
 //! The columns of transfers and deposits that count the observers who agree with the log.
 
+use crate::{ApplyError, Cells, DepositRow, Rows, TransferRow, TypedColumn, TypedRow};
 use std::fmt::Display;
 
-use serde_json::{Value, json};
 use strongroom_domain::{
     Event, UserId,
     attestation::{AttestedFact, Observed, ObservedBy},
     reconciliation::ReconciliationEvent,
 };
 
-use crate::{ApplyError, Column, Rows};
+/// A row of a payment that observers attest.
+pub(super) trait Attested: TypedRow {
+    const COUNT: TypedColumn<Self, usize>;
+    const OBSERVERS: TypedColumn<Self, Vec<UserId>>;
+}
 
-pub(super) const ATTESTATIONS: Column = Column::integer(
-    "attestations",
-    "How many observers have attested that the payment is in this block. They attest only until there are \
-     as many as the policy requires, and a reorg resets the count. A confirmation by compliance officers \
-     replaces the observers, but isn't counted.",
-);
+impl Attested for DepositRow {
+    const COUNT: TypedColumn<Self, usize> = Self::attestations;
+    const OBSERVERS: TypedColumn<Self, Vec<UserId>> = Self::attested_by;
+}
 
-pub(super) const ATTESTED_BY: Column =
-    Column::ids("attested_by", "The observers that `attestations` counts.");
+impl Attested for TransferRow {
+    const COUNT: TypedColumn<Self, usize> = Self::attestations;
+    const OBSERVERS: TypedColumn<Self, Vec<UserId>> = Self::attested_by;
+}
 
 /// Returns both columns for a claim that no observer has attested yet.
-pub(super) fn unattested() -> Value {
-    json!({ ATTESTATIONS.name: 0, ATTESTED_BY.name: [] })
+pub(super) fn unattested<R: Attested>() -> Cells<R> {
+    attested_by(Vec::new())
+}
+
+fn attested_by<R: Attested>(observers: Vec<UserId>) -> Cells<R> {
+    Cells::default().with(R::COUNT, observers.len()).with(R::OBSERVERS, observers)
 }
 
 /// Returns the facts that an observer attests in `event`, each with that observer.
@@ -39,16 +47,15 @@ pub(super) fn attested_facts(event: &Event) -> Vec<(AttestedFact, UserId)> {
 }
 
 /// Counts an observer once, although it attests again after each governance change.
-pub(super) fn attest(
-    rows: &Rows<'_>,
+pub(super) fn attest<R: Attested>(
+    rows: &Rows<'_, R>,
     id: &dyn Display,
     observer: UserId,
 ) -> Result<(), ApplyError> {
-    let (row, observer) = (rows.get(&[id])?, observer.to_string());
-    let mut observers = row.texts(ATTESTED_BY.name);
-    if observers.contains(&observer.as_str()) {
+    let mut observers = rows.get(&[id])?.get(R::OBSERVERS)?;
+    if observers.contains(&observer) {
         return Ok(());
     }
-    observers.push(&observer);
-    rows.update(&[id], json!({ ATTESTATIONS.name: observers.len(), ATTESTED_BY.name: observers }))
+    observers.push(observer);
+    rows.update(&[id], attested_by(observers))
 }

@@ -1,50 +1,69 @@
 //! The trial balance: total debits and credits in each asset.
 
-use super::wallets::journal_entries;
-use crate::{ACCOUNTS, ApplyError, LoggedEvent, Row, RowMisfit, Rows};
-use serde_json::json;
+use super::journal::{journal_entries, sides};
+use crate::{
+    AccountRow, ApplyError, BalanceRow, Cells, LoggedEvent, RowMisfit, Rows, SideTotals, Sides,
+    TypedColumn, cells,
+};
 use strongroom_domain::{
     Stream,
     account::{AccountKind, JournalEntry, LedgerAccount},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, BalanceRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Some((asset, entries)) = journal_entries(logged.event) else { return Ok(()) };
     if entries.is_empty() {
         return Ok(());
     }
     if rows.find(&[&asset])?.is_none() {
-        let nothing = json!({ "debits": "0", "credits": "0" });
-        rows.insert(json!({
-            "asset": asset, "custody": nothing, "clients": nothing, "house": nothing,
-            "overdraft": nothing, "fees": nothing,
+        let nothing = SideTotals::default();
+        rows.insert(cells!(BalanceRow {
+            asset,
+            custody: nothing,
+            clients: nothing,
+            house: nothing,
+            overdraft: nothing,
+            fees: nothing
         }))?;
     }
     let owner = owner_column(rows, logged.stream)?;
-    rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry, owner)))
+    rows.change(&[&asset], |row| book(row, entries, owner))
 }
 
 /// Returns the column for postings to the account whose stream this is. No event posts to the
 /// account of another stream.
-fn owner_column(rows: &Rows<'_>, stream: Stream) -> Result<&'static str, ApplyError> {
-    let Stream::Account(id) = stream else { return Ok("clients") };
-    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
-    Ok(if account.text("kind") == AccountKind::House.name() { "house" } else { "clients" })
+fn owner_column(
+    rows: &Rows<'_, BalanceRow>,
+    stream: Stream,
+) -> Result<TypedColumn<BalanceRow, Sides>, ApplyError> {
+    let Stream::Account(id) = stream else { return Ok(BalanceRow::clients) };
+    let account = rows.table::<AccountRow>().get(&[&id])?;
+    Ok(if account.get(AccountRow::kind)? == AccountKind::House {
+        BalanceRow::house
+    } else {
+        BalanceRow::clients
+    })
 }
 
-fn book(row: &mut Row, entry: &JournalEntry, owner: &'static str) -> Result<(), RowMisfit> {
-    let JournalEntry { debit, credit, amount, purpose: _ } = entry;
-    for (account, side) in [(debit, "debits"), (credit, "credits")] {
+fn book(
+    row: &mut Cells<BalanceRow>,
+    entries: &[JournalEntry],
+    owner: TypedColumn<BalanceRow, Sides>,
+) -> Result<(), RowMisfit> {
+    for (account, side, amount) in sides(entries) {
         let column = match account {
-            LedgerAccount::Custody(_) => "custody",
+            LedgerAccount::Custody(_) => BalanceRow::custody,
             LedgerAccount::Client(_) => owner,
-            LedgerAccount::Overdraft(_) => "overdraft",
-            LedgerAccount::Fees(_) => "fees",
+            LedgerAccount::Overdraft(_) => BalanceRow::overdraft,
+            LedgerAccount::Fees(_) => BalanceRow::fees,
             // Clearing must net to zero after each entry. Omitting it means that debits equal
             // credits only if it does.
             LedgerAccount::Clearing => continue,
         };
-        row.add_to_total(&[column, side], *amount)?;
+        row.modify(column, |totals| side.post(totals, amount))?;
     }
     Ok(())
 }

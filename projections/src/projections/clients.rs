@@ -1,8 +1,7 @@
 //! Clients of the institution.
 
-use super::former_labels;
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::{Value, json};
+use super::former_labels::relabel;
+use crate::{ApplyError, Cells, ClientRow, ClientState, LoggedEvent, Rows, cells};
 use strongroom_domain::{
     Event,
     account::AccountEvent,
@@ -10,31 +9,50 @@ use strongroom_domain::{
     labels::LabelTarget,
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, ClientRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = logged.event {
-        (opened.client, json!({ "kind": opened.kind }))
+        (opened.client, cells!(ClientRow { kind: Some(opened.kind) }))
     } else if let Event::Client(ClientEvent::ClientCreated(created)) = logged.event {
-        (created.client, json!({ "external_id": created.external_id, "kind": created.kind }))
+        (
+            created.client,
+            cells!(ClientRow {
+                external_id: Some(created.external_id.clone()),
+                kind: Some(created.kind)
+            }),
+        )
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = logged.event {
         (set.client, status_columns(&set.status))
     } else if let Some((LabelTarget::Client(client), label)) = logged.new_label() {
-        (client, former_labels::remember(rows, &client, label)?)
+        (client, relabel(rows, &client, label)?)
     } else {
         return Ok(());
     };
     if rows.find(&[&client])?.is_none() {
-        rows.insert(json!({ "client": client, "created_at": logged.time, "status": "pending" }))?;
+        rows.insert(cells!(ClientRow {
+            client,
+            created_at: logged.time,
+            status: ClientState::Pending
+        }))?;
     }
     rows.update(&[&client], changes)
 }
 
-fn status_columns(status: &ClientStatus) -> Value {
+fn status_columns(status: &ClientStatus) -> Cells<ClientRow> {
     match status {
-        ClientStatus::Active { class, review_by } => json!({
-            "status": "active", "class": class, "review_by": review_by, "left_at": null,
+        ClientStatus::Active { class, review_by } => cells!(ClientRow {
+            status: ClientState::Active,
+            class: Some(class.clone()),
+            review_by: Some(*review_by),
+            left_at: None
         }),
-        ClientStatus::Closed { since } => json!({
-            "status": "closed", "class": null, "review_by": null, "left_at": since,
+        ClientStatus::Closed { since } => cells!(ClientRow {
+            status: ClientState::Closed,
+            class: None,
+            review_by: None,
+            left_at: Some(*since)
         }),
     }
 }

@@ -1,11 +1,12 @@
 //! Daily totals of the postings to client and house accounts, so that a report over a period reads
 //! one row per day and asset instead of every posting.
 
-use super::wallets::journal_entries;
-use crate::{ACCOUNTS, ApplyError, LoggedEvent, Row, RowMisfit, Rows};
-use alloy_primitives::U256;
+use super::journal::{Side, journal_entries};
+use crate::{
+    AccountRow, ApplyError, Cells, DailyFlowRow, LoggedEvent, RowMisfit, Rows, RunningTotal, Sides,
+    TypedColumn, cells,
+};
 use rusqlite::OptionalExtension as _;
-use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Date, Stream,
     account::{JournalEntry, LedgerAccount, Purpose},
@@ -46,17 +47,21 @@ impl Flow {
         Self::AbsorbedFees,
     ];
 
-    /// Returns the name of the flow's column in [`DAILY_FLOWS`].
+    /// Returns the name of the flow's column in [`crate::DAILY_FLOWS`].
     pub const fn name(self) -> &'static str {
+        self.column().name
+    }
+
+    const fn column(self) -> TypedColumn<DailyFlowRow, Option<Sides>> {
         match self {
-            Self::Deposits => "deposits",
-            Self::Withdrawals => "withdrawals",
-            Self::NetworkFees => "network_fees",
-            Self::BookTransfers => "book_transfers",
-            Self::Reversals => "reversals",
-            Self::WriteOffs => "write_offs",
-            Self::Overdrafts => "overdrafts",
-            Self::AbsorbedFees => "absorbed_fees",
+            Self::Deposits => DailyFlowRow::deposits,
+            Self::Withdrawals => DailyFlowRow::withdrawals,
+            Self::NetworkFees => DailyFlowRow::network_fees,
+            Self::BookTransfers => DailyFlowRow::book_transfers,
+            Self::Reversals => DailyFlowRow::reversals,
+            Self::WriteOffs => DailyFlowRow::write_offs,
+            Self::Overdrafts => DailyFlowRow::overdrafts,
+            Self::AbsorbedFees => DailyFlowRow::absorbed_fees,
         }
     }
 
@@ -77,44 +82,47 @@ impl Flow {
     }
 }
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, DailyFlowRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let (Stream::Account(id), Some((asset, entries))) =
         (logged.stream, journal_entries(logged.event))
     else {
         return Ok(());
     };
     // Anyone can mint more NFTs, and each would otherwise get its own rows.
-    let asset = asset.without_item().to_string();
-    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
-    let kind = account.text("kind");
-    let sql = "SELECT day, closing FROM daily_flows WHERE asset = ? AND account_kind = ?
+    let asset = asset.without_item();
+    let account = rows.table::<AccountRow>().get(&[&id])?;
+    let kind = account.get(AccountRow::kind)?;
+    let sql = "SELECT row FROM daily_flows WHERE asset = ? AND account_kind = ?
                ORDER BY day DESC LIMIT 1";
-    let newest = rows
-        .db()
-        .prepare_cached(sql)?
-        .query_row([asset.as_str(), kind], |row| Ok((row.get(0)?, row.get(1)?)))
-        .optional()?;
-    let (last_day, closing): (String, String) =
-        newest.unwrap_or_else(|| (String::new(), "0".to_owned()));
+    let newest = rows.query(sql, [&asset.to_string(), kind.name()])?;
+    let (last_day, closing) = match newest {
+        Some(row) => (Some(row.get(DailyFlowRow::day)?), row.get(DailyFlowRow::closing)?),
+        None => (None, RunningTotal::default()),
+    };
     // If the clock was set back, keep posting to the latest day.
-    let day = Date::from_timestamp(logged.time).to_string().max(last_day.clone());
-    if day != last_day {
-        rows.insert(
-            json!({ "asset": asset, "account_kind": kind, "day": day, "closing": closing }),
-        )?;
+    let today = Date::from_timestamp(logged.time);
+    let day = last_day.map_or(today, |last_day| last_day.max(today));
+    if Some(day) != last_day {
+        rows.insert(cells!(DailyFlowRow { asset, account_kind: kind, day, closing }))?;
     }
+    let after = account.get(AccountRow::total)?;
     let before = previous_balance(rows, id)?;
-    rows.change(&[&asset, &kind, &day], |row| {
+    rows.change(&[&asset, &kind.name(), &day], |row| {
         // The closing balance follows the accounts' stored balances rather than the flows, so that
         // a report can check one against the other.
-        row.add_to_total(&["closing"], account.text("total").parse().map_err(|_| RowMisfit)?)?;
-        row.change_total(&["closing"], |sum| sum.checked_sub(U256::from(before.units())))?;
+        row.modify(DailyFlowRow::closing, |sum| sum.checked_add(after)?.checked_sub(before))?;
         entries.iter().try_for_each(|entry| book(row, entry))
     })
 }
 
 /// Returns an account's balance before the current event.
-fn previous_balance(rows: &Rows<'_>, account: AccountId) -> Result<Amount, ApplyError> {
+fn previous_balance(
+    rows: &Rows<'_, DailyFlowRow>,
+    account: AccountId,
+) -> Result<Amount, ApplyError> {
     let sql = "SELECT balance FROM postings WHERE account = ? ORDER BY row DESC LIMIT 1";
     let mut query = rows.db().prepare_cached(sql)?;
     let balance: Option<String> =
@@ -124,24 +132,21 @@ fn previous_balance(rows: &Rows<'_>, account: AccountId) -> Result<Amount, Apply
     balance.map_or(Ok(Amount::ZERO), |balance| balance.parse().map_err(corrupt))
 }
 
-fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
+fn book(row: &mut Cells<DailyFlowRow>, entry: &JournalEntry) -> Result<(), RowMisfit> {
     let Some(flow) = Flow::from_entry(entry) else { return Ok(()) };
-    let mut add = |flow: Flow, side: &str| {
-        if row.get(flow.name()).is_null() {
-            row.set(flow.name(), json!({ "debits": "0", "credits": "0" }));
-        }
-        row.add_to_total(&[flow.name(), side], entry.amount)
+    let mut add = |flow: Flow, side: Side| {
+        row.modify(flow.column(), |totals| {
+            side.post(totals.unwrap_or_default(), entry.amount).map(Some)
+        })
     };
-    for (account, side, other_side) in
-        [(entry.debit, "debits", "credits"), (entry.credit, "credits", "debits")]
-    {
+    for (account, side) in [(entry.debit, Side::Debit), (entry.credit, Side::Credit)] {
         match account {
             LedgerAccount::Client(_) => add(flow, side)?,
             // The flow shows the full amount, and the overdraft offsets the part that never
             // reached the balance.
             LedgerAccount::Overdraft(_) if flow != Flow::Overdrafts => {
                 add(flow, side)?;
-                add(Flow::Overdrafts, other_side)?;
+                add(Flow::Overdrafts, side.opposite())?;
             }
             LedgerAccount::Fees(_) => add(Flow::AbsorbedFees, side)?,
             LedgerAccount::Overdraft(_) | LedgerAccount::Custody(_) | LedgerAccount::Clearing => {}

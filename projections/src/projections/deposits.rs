@@ -1,9 +1,12 @@
 //! Deposits, from their first appearance in a block until they are credited.
 
-use super::{attestations::attest, attestations::attested_facts, prices::valuation};
+use super::{
+    accounts::account_owner,
+    attestations::{attest, attested_facts, unattested},
+    prices::{valuation, value_and_currency},
+};
 use crate::{
-    ACCOUNTS, AccountRow, ApplyError, Cells, DepositOriginKind, DepositRow, DepositState,
-    LoggedEvent, Rows, cells,
+    ApplyError, Cells, DepositOriginKind, DepositRow, DepositState, LoggedEvent, Rows, cells,
 };
 use strongroom_domain::{
     Event, Stream, Txid,
@@ -11,7 +14,10 @@ use strongroom_domain::{
     deposit::{DepositEvent as E, DepositOrigin, DepositSeen, HeldOutcome, SeenAgain},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, DepositRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     use DepositState as S;
     for (fact, observer) in attested_facts(logged.event) {
         if let AttestedFact::Deposit(id) = fact {
@@ -22,7 +28,6 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
         return Ok(());
     };
     let enter = |state| cells!(DepositRow { state, changed_at: logged.time });
-    let unattested = || cells!(DepositRow { attestations: 0, attested_by: Vec::new() });
     let with_depth = |confirmations| cells!(DepositRow { confirmations });
     let changes = match event {
         E::DepositSeen(seen) => {
@@ -30,7 +35,7 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
                 .and(location(seen))
                 .and(payment(rows, logged, seen)?);
             // A pruned deposit can be reported again in a later block, where no observer finds it.
-            return rows.replace(&[&id], row.and(unattested()).and(enter(S::Confirming)).into());
+            return rows.replace(&[&id], row.and(unattested()).and(enter(S::Confirming)));
         }
         E::QueuedForScreening(queued) => {
             enter(S::PendingScreening).and(with_depth(Some(queued.confirmations)))
@@ -46,7 +51,7 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
         E::Reverted(_) => enter(S::Reverted).and(with_depth(None)).and(unattested()),
         E::SeenAgain(SeenAgain { seen }) => enter(S::Confirming).and(payment(rows, logged, seen)?),
     };
-    rows.update(&[&id], changes.into())
+    rows.update(&[&id], changes)
 }
 
 /// Returns the origin and the locator, which is also split into a txid and an index.
@@ -65,16 +70,16 @@ fn location(seen: &DepositSeen) -> Cells<DepositRow> {
 
 /// Returns the columns that can differ when a deposit reappears after a reorg.
 fn payment(
-    rows: &Rows<'_>,
+    rows: &Rows<'_, DepositRow>,
     logged: &LoggedEvent<'_>,
     seen: &DepositSeen,
 ) -> Result<Cells<DepositRow>, ApplyError> {
     let priced = valuation(rows, seen.asset, seen.amount, logged.time)?;
-    let (value, currency) = priced.map(|priced| (priced.value, priced.currency)).unzip();
+    let (value, currency) = value_and_currency(priced);
     Ok(cells!(DepositRow {
         wallet: seen.wallet,
         account: seen.account,
-        client: rows.for_projection(&ACCOUNTS).get(&[&seen.account])?.cell(AccountRow::client)?,
+        client: account_owner(rows, seen.account)?,
         address: seen.address.clone(),
         asset: seen.asset,
         amount: seen.amount,

@@ -1,14 +1,17 @@
 //! The log's entries, event by event.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::json;
+use crate::{ApplyError, EntryRow, LoggedEvent, Rows, cells};
 use strongroom_domain::Command;
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
-    rows.insert(json!({
-        "number": logged.number, "time": logged.time,
-        "command": command_name(logged.command), "stream": logged.stream.to_string(), "kind": logged.event.kind(),
-        "actor": logged.actor, "leaf": logged.head.leaf,
+pub(super) fn apply(rows: &Rows<'_, EntryRow>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    rows.insert(cells!(EntryRow {
+        number: logged.number,
+        time: logged.time,
+        command: command_name(logged.command),
+        stream: logged.stream.to_string(),
+        kind: logged.event.kind().to_owned(),
+        actor: logged.actor.to_owned(),
+        leaf: logged.head.leaf
     }))
 }
 

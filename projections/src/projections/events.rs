@@ -7,8 +7,8 @@
 //! which bounds the work however often the object changes.
 
 use crate::{
-    ApplyError, EVENTS, Filter, Kind, LOG_POSITION, ObjectType, Page, QueryError, Row, Rows,
-    UPDATED_AT, View, projection::stored_number,
+    ApplyError, EVENTS, Filter, Kind, LOG_POSITION, ObjectType, Page, QueryError, Row, UPDATED_AT,
+    View, projection::JsonRows, projection::stored_number,
 };
 use rusqlite::types::Value as Cell;
 use serde_json::{Map, Value, json};
@@ -19,7 +19,7 @@ const SNAPSHOT_INTERVAL: u64 = 32;
 /// Records that the current entry created an object (`previous` is `None`) or overwrote some of its
 /// columns. `is_repeated` is whether the entry has already written to this object.
 pub(crate) fn record_change(
-    rows: &Rows<'_>,
+    rows: &JsonRows<'_>,
     object: &ObjectType,
     written: &Row,
     mut previous: Option<Map<String, Value>>,

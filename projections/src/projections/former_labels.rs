@@ -3,35 +3,43 @@
 //! Their labels change without a quorum. If a search found only current ones, an attacker could give
 //! a client's label to another, and so capture whatever operators do by that name.
 
+use crate::{AccountRow, ApplyError, Cells, ClientRow, Rows, TypedColumn, TypedRow};
 use std::fmt::Display;
-
-use serde_json::{Value, json};
-
-use crate::{ApplyError, Column, Lookup, Rows};
+use strongroom_domain::policy::Label;
 
 /// The first ones are kept, so that further changes can't push a well-known label out.
 const MAX_FORMER_LABELS: usize = 20;
 
-pub(super) const FORMER_LABELS: Column = Column::json(
-    "former_labels",
-    r#"["Example GmbH"]"#,
-    "Its first 20 earlier labels, which searches also match. Null if it never had another.",
-)
-.found_by(Lookup::Part)
-.optional();
+/// A row whose label can change without a quorum.
+pub(super) trait Labeled: TypedRow {
+    const LABEL: TypedColumn<Self, Option<Label>>;
+    const FORMER_LABELS: TypedColumn<Self, Option<Vec<Label>>>;
+}
 
-/// Adds the row's current label to `change`, which is about to replace it.
-pub(super) fn remember(
-    rows: &Rows<'_>,
+impl Labeled for ClientRow {
+    const LABEL: TypedColumn<Self, Option<Label>> = Self::label;
+    const FORMER_LABELS: TypedColumn<Self, Option<Vec<Label>>> = Self::former_labels;
+}
+
+impl Labeled for AccountRow {
+    const LABEL: TypedColumn<Self, Option<Label>> = Self::label;
+    const FORMER_LABELS: TypedColumn<Self, Option<Vec<Label>>> = Self::former_labels;
+}
+
+/// Returns the update that sets a row's label, and remembers its current one.
+pub(super) fn relabel<R: Labeled>(
+    rows: &Rows<'_, R>,
     id: &dyn Display,
-    mut change: Value,
-) -> Result<Value, ApplyError> {
-    if let Some((row, fields)) = rows.find(&[id])?.zip(change.as_object_mut()) {
-        let mut former = row.get(FORMER_LABELS.name).as_array().cloned().unwrap_or_default();
-        let label = row.get("label");
-        if label.is_string() && !former.contains(label) && former.len() < MAX_FORMER_LABELS {
-            former.push(label.clone());
-            fields.insert(FORMER_LABELS.name.to_owned(), json!(former));
+    label: Label,
+) -> Result<Cells<R>, ApplyError> {
+    let mut change = Cells::default().with(R::LABEL, Some(label));
+    if let Some(row) = rows.find(&[id])?
+        && let Some(current) = row.get(R::LABEL)?
+    {
+        let mut former = row.get(R::FORMER_LABELS)?.unwrap_or_default();
+        if !former.contains(&current) && former.len() < MAX_FORMER_LABELS {
+            former.push(current);
+            change.set(R::FORMER_LABELS, Some(former));
         }
     }
     Ok(change)

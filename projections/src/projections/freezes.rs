@@ -1,19 +1,26 @@
 //! Freezes, which stop transfers.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::json;
+use crate::{ApplyError, FreezeRow, FreezeState, LoggedEvent, Rows, cells};
 use strongroom_domain::{
     Event,
     freeze::{FreezeEvent, Set},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, FreezeRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Event::Freeze(event) = logged.event else { return Ok(()) };
     let row = |set: &Set| {
-        json!({
-            "freeze": set.freeze, "set_at": logged.time, "state": "in_force",
-            "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
-            "reason": set.reason, "emergency_halt": set.freeze.is_halt(),
+        cells!(FreezeRow {
+            freeze: set.freeze,
+            set_at: logged.time,
+            state: FreezeState::InForce,
+            covers: set.scope.to_string(),
+            scope: set.scope.clone(),
+            set_by: set.user,
+            reason: set.reason.clone(),
+            emergency_halt: set.freeze.is_halt()
         })
     };
     match event {
@@ -21,8 +28,10 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
         FreezeEvent::HaltRecorded(recorded) => rows.insert(row(&recorded.to_freeze())),
         FreezeEvent::Lifted(lifted) => rows.update(
             &[&lifted.freeze],
-            json!({
-                "state": "lifted", "lifted_at": logged.time, "proposal": lifted.proposal,
+            cells!(FreezeRow {
+                state: FreezeState::Lifted,
+                lifted_at: Some(logged.time),
+                proposal: Some(lifted.proposal)
             }),
         ),
     }

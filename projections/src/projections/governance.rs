@@ -1,19 +1,22 @@
 //! The governance configuration at genesis, the current protocol version, and the builds that
 //! signers may currently run.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::json;
+use crate::{ApplyError, GovernanceRow, LoggedEvent, Rows, cells};
 use strongroom_domain::{
     Event,
     governance::{GovernanceEvent, UserChange},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, GovernanceRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = logged.event
         && let UserChange::ChangeBuilds { builds } = &changed.change
     {
         // The table has a single row, and this event doesn't contain its key.
-        rows.db().execute("UPDATE governance SET builds = ?", [json!(builds).to_string()])?;
+        rows.db()
+            .execute("UPDATE governance SET builds = ?", [serde_json::json!(builds).to_string()])?;
     }
     if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = logged.event
         && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
@@ -23,8 +26,11 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
     let Event::Governance(GovernanceEvent::Initialized(initialized)) = logged.event else {
         return Ok(());
     };
-    rows.insert(json!({
-        "genesis": logged.head.leaf, "initialized_at": logged.time, "governance": initialized.governance,
-        "builds": {}, "protocol_version": initialized.governance.protocol_version,
+    rows.insert(cells!(GovernanceRow {
+        genesis: logged.head.leaf,
+        initialized_at: logged.time,
+        governance: (*initialized.governance).clone(),
+        builds: [].into(),
+        protocol_version: initialized.governance.protocol_version
     }))
 }

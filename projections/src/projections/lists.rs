@@ -1,23 +1,38 @@
 //! The compliance server's imports of sanctions lists. A file with many changes spans several log
 //! entries, and has a row for each.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::json;
+use crate::{
+    ApplyError, ListedAddressRow, LoggedEvent, Rows, SanctionsListRow, SecurityEventRow, cells,
+};
 use strongroom_domain::{Address, Event, lists::ListEvent};
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, SanctionsListRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Event::List(ListEvent::ListRead(read)) = logged.event else { return Ok(()) };
-    rows.insert(json!({
-        "read_at": read.signed.at, "list": read.list, "published": read.published,
-        "entries": read.entries, "added": read.added.len(), "removed": read.removed.len(),
-        "remaining_changes": read.rest, "sha256": read.sha256,
+    rows.insert(cells!(SanctionsListRow {
+        read_at: read.signed.at,
+        list: read.list.clone(),
+        published: read.published,
+        entries: read.entries,
+        added: read.added.len(),
+        removed: read.removed.len(),
+        remaining_changes: read.rest,
+        sha256: read.sha256
     }))
 }
 
-pub(super) fn apply_addresses(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply_addresses(
+    rows: &Rows<'_, ListedAddressRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Event::List(ListEvent::ListRead(read)) = logged.event else { return Ok(()) };
     for address in &read.added {
-        rows.insert(json!({ "address": address, "list": read.list }))?;
+        rows.insert(cells!(ListedAddressRow {
+            address: address.clone(),
+            list: read.list.clone()
+        }))?;
     }
     for address in &read.removed {
         rows.take(&[address, &read.list])?;
@@ -27,7 +42,10 @@ pub(super) fn apply_addresses(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Resu
 
 /// Returns whether an address, or another with the same spender, is on a list that the policy in force
 /// requires.
-pub(super) fn is_listed(rows: &Rows<'_>, address: &Address) -> Result<bool, ApplyError> {
+pub(super) fn is_listed(
+    rows: &Rows<'_, SecurityEventRow>,
+    address: &Address,
+) -> Result<bool, ApplyError> {
     // With the `+`, SQLite parses the policy only after it has found an address.
     let sql = "SELECT address FROM listed_addresses WHERE address BETWEEN ? AND ? AND +list IN (
                    SELECT value FROM json_each(

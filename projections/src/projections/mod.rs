@@ -19,6 +19,7 @@ mod events;
 mod former_labels;
 mod freezes;
 mod governance;
+mod journal;
 mod keys;
 mod lists;
 mod name_requests;
@@ -41,7 +42,8 @@ pub use daily_flows::Flow;
 pub use events::ObjectEvent;
 pub use postings::{StatementPage, StatementScope};
 
-use crate::{ApplyError, LoggedEvent, Projection, Rows};
+use crate::{ApplyError, LoggedEvent, Projection, Rows, projection::AppliedEntry};
+use rusqlite::Connection;
 
 /// The version of the read model's format.
 ///
@@ -50,7 +52,7 @@ use crate::{ApplyError, LoggedEvent, Projection, Rows};
 pub const FORMAT: i32 = 40;
 
 /// Updates a projection's rows for one event.
-type Apply = fn(&Rows<'_>, &LoggedEvent<'_>) -> Result<(), ApplyError>;
+type Apply = fn(&Connection, AppliedEntry, &LoggedEvent<'_>) -> Result<(), ApplyError>;
 
 /// Lists the projections with their `apply` functions. Those without one are written by others.
 macro_rules! projections {
@@ -60,7 +62,8 @@ macro_rules! projections {
         pub static PROJECTIONS: &[&Projection] = &[$(&crate::$projection),*];
 
         /// The `apply` functions, in the order in which they run.
-        pub(crate) static APPLY: &[(&Projection, Apply)] = &[$($((&crate::$projection, $apply),)?)*];
+        pub(crate) static APPLY: &[Apply] =
+            &[$($(|db, entry, logged| $apply(&Rows::new(db, entry), logged),)?)*];
     };
 }
 

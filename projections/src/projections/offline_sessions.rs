@@ -1,27 +1,33 @@
 //! Signing sessions with air-gapped signers.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::{Value, json};
+use crate::{ApplyError, LoggedEvent, OfflineSessionRow, RefusedTransfer, Rows, cells};
 use strongroom_domain::{
-    Event, TransferId,
+    Event, Reason, TransferId,
     protocol::{SignerRequest, SignerResponse},
     signer::{OfflineSessionCompleted, SignerEvent},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, OfflineSessionRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = logged.event
     else {
         return Ok(());
     };
-    let previous_offline_session = rows.newest("signer", &completed_session.signer)?;
-    let previous_seal =
-        previous_offline_session.map(|offline_session| offline_session.get("seal").clone());
-    rows.insert(json!({
-        "signer": completed_session.signer, "number": completed_session.number, "completed_at": completed_session.at,
-        "recorded_at": logged.time, "custodians": completed_session.custodians,
-        "log_position": completed_session.head.position, "seal": completed_session.seal,
-        "seal_before": previous_seal.filter(|seal| *seal != json!(completed_session.seal)),
-        "signed": signed(completed_session), "refused": refused(completed_session),
+    let previous = rows.newest(OfflineSessionRow::signer, &completed_session.signer)?;
+    let previous_seal = previous.map(|row| row.get(OfflineSessionRow::seal)).transpose()?;
+    rows.insert(cells!(OfflineSessionRow {
+        signer: completed_session.signer,
+        number: completed_session.number,
+        completed_at: completed_session.at,
+        recorded_at: logged.time,
+        custodians: completed_session.custodians.iter().copied().collect(),
+        log_position: completed_session.head.position.get(),
+        seal: completed_session.seal.clone(),
+        seal_before: previous_seal.filter(|seal| *seal != completed_session.seal),
+        signed: signed(completed_session),
+        refused: refused(completed_session)
     }))
 }
 
@@ -37,10 +43,10 @@ fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
     signed.filter_map(|(request, _)| transfer(request)).collect()
 }
 
-fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
+fn refused(completed_session: &OfflineSessionCompleted) -> Vec<RefusedTransfer<Reason>> {
     let refused = completed_session.responses.iter().filter_map(|(request, response)| {
         let SignerResponse::Refused(refusal) = response else { return None };
-        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason }))
+        Some(RefusedTransfer { transaction: transfer(request)?, reason: refusal.reason.clone() })
     });
     refused.collect()
 }

@@ -1,30 +1,35 @@
 //! The current policy and all earlier versions.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::{Value, json};
-use strongroom_domain::{Event, governance::GovernanceEvent, policy::Policy};
+use crate::{ApplyError, LoggedEvent, PolicyRow, Rows, cells};
+use strongroom_domain::{Event, ProposalId, UserId, governance::GovernanceEvent, policy::Policy};
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, PolicyRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Some((policy, proposal, officer)) = new_policy(logged.event) else { return Ok(()) };
-    rows.insert(json!({
-        "version": policy.version, "in_force_since": logged.time, "policy": policy,
-        "proposal": proposal, "officer": officer,
+    rows.insert(cells!(PolicyRow {
+        version: policy.version,
+        in_force_since: logged.time,
+        policy: policy.clone(),
+        proposal,
+        officer
     }))
 }
 
 /// Returns the policy that an event puts into force, with the values for the `proposal` and
 /// `officer` columns.
-pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
+pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Option<ProposalId>, Option<UserId>)> {
     let Event::Governance(event) = event else { return None };
     match event {
         GovernanceEvent::Initialized(initialized) => {
-            Some((&initialized.governance.policy, Value::Null, Value::Null))
+            Some((&initialized.governance.policy, None, None))
         }
         GovernanceEvent::PolicyChanged(changed) => {
-            Some((&changed.policy, json!(changed.proposal), Value::Null))
+            Some((&changed.policy, Some(changed.proposal), None))
         }
         GovernanceEvent::PolicyTightened(tightened) => {
-            Some((&tightened.policy, Value::Null, json!(tightened.user)))
+            Some((&tightened.policy, None, Some(tightened.user)))
         }
         GovernanceEvent::UsersChanged(_)
         | GovernanceEvent::UserSuspended(_)

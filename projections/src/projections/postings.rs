@@ -1,16 +1,18 @@
 //! Postings, which record every change to an account's balance, and account statements.
 
 use crate::{
-    ACCOUNTS, ApplyError, Filter, LoggedEvent, POSTINGS, Page, QueryError, Row, Rows, TRANSFERS,
-    View, projection::joined,
+    AccountRow, ApplyError, Cells, Filter, LoggedEvent, POSTINGS, Page, PostingPurpose, PostingRow,
+    QueryError, Row, Rows, TransferRow, View, cells,
 };
-use serde_json::{Value, json};
 use strongroom_domain::{
     AccountId, Amount, Date, Event, Stream, TransferId,
     account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Purpose},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, PostingRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let (Stream::Account(id), Event::Account(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -18,23 +20,31 @@ pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), App
         (&posted.entries, cause_columns(rows, &posted.cause, &posted.entries)?)
     } else if let AccountEvent::HoldPosted(posted) = event {
         let is_withdrawal = has_purpose(&posted.entries, Purpose::Withdrawal);
-        let purpose = if is_withdrawal { Purpose::Withdrawal } else { Purpose::NetworkFee };
+        let purpose =
+            if is_withdrawal { PostingPurpose::Withdrawal } else { PostingPurpose::NetworkFee };
         (&posted.entries, transfer_columns(rows, posted.transfer, purpose)?)
     } else {
         return Ok(());
     };
-    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
+    let account = rows.table::<AccountRow>().get(&[&id])?;
     let overflow = || ApplyError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
-    let row = json!({
-        "posting": rows.entry().derive_id("posting", &logged.number.to_string()),
-        "client": account.get("client"), "account_kind": account.get("kind"),
-        "restricted": account.get("restricted"),
-        "number": logged.number, "account": id, "asset": account.get("asset"), "time": logged.time,
-        "received": received, "paid": paid, "fee": fee,
-        "balance": account.get("total"), "overdraft": account.get("overdraft"),
+    let row = cells!(PostingRow {
+        posting: rows.entry().derive_id("posting", &logged.number.to_string()),
+        client: account.get(AccountRow::client)?,
+        account_kind: account.get(AccountRow::kind)?,
+        restricted: account.get(AccountRow::restricted)?,
+        number: logged.number,
+        account: id,
+        asset: account.get(AccountRow::asset)?,
+        time: logged.time,
+        received,
+        paid,
+        fee,
+        balance: account.get(AccountRow::total)?,
+        overdraft: account.get(AccountRow::overdraft)?
     });
-    rows.insert(joined(row, cause))
+    rows.insert(row.and(cause))
 }
 
 fn has_purpose(entries: &[JournalEntry], purpose: Purpose) -> bool {
@@ -43,34 +53,42 @@ fn has_purpose(entries: &[JournalEntry], purpose: Purpose) -> bool {
 
 /// Returns the columns that give the cause of a posting that had no hold.
 fn cause_columns(
-    rows: &Rows<'_>,
+    rows: &Rows<'_, PostingRow>,
     cause: &Cause,
     entries: &[JournalEntry],
-) -> Result<Value, ApplyError> {
+) -> Result<Cells<PostingRow>, ApplyError> {
     match cause {
         Cause::Deposit(deposit) => {
             let is_reversal = has_purpose(entries, Purpose::Reversal);
-            let purpose = if is_reversal { Purpose::Reversal } else { Purpose::Deposit };
-            Ok(json!({ "purpose": purpose, "deposit": deposit }))
+            let purpose =
+                if is_reversal { PostingPurpose::Reversal } else { PostingPurpose::Deposit };
+            Ok(cells!(PostingRow { purpose, deposit: Some(*deposit) }))
         }
-        Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
-        Cause::Overdraft => Ok(json!({ "purpose": Purpose::OverdraftCovered })),
+        Cause::Transfer(transfer) => transfer_columns(rows, *transfer, PostingPurpose::Reversal),
+        Cause::Overdraft => Ok(cells!(PostingRow { purpose: PostingPurpose::OverdraftCovered })),
         Cause::WriteOff(proposal) => {
-            Ok(json!({ "purpose": Purpose::WriteOff, "proposal": proposal }))
+            Ok(cells!(PostingRow { purpose: PostingPurpose::WriteOff, proposal: Some(*proposal) }))
         }
-        Cause::BookTransfer { proposal, external_id } => Ok(
-            json!({ "purpose": Purpose::BookTransfer, "book_transfer": proposal, "proposal": proposal, "external_id": external_id }),
-        ),
+        Cause::BookTransfer { proposal, external_id } => Ok(cells!(PostingRow {
+            purpose: PostingPurpose::BookTransfer,
+            book_transfer: Some(*proposal),
+            proposal: Some(*proposal),
+            external_id: Some(external_id.clone())
+        })),
     }
 }
 
 fn transfer_columns(
-    rows: &Rows<'_>,
+    rows: &Rows<'_, PostingRow>,
     id: TransferId,
-    purpose: Purpose,
-) -> Result<Value, ApplyError> {
-    let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
-    Ok(json!({ "purpose": purpose, "transaction": id, "external_id": transfer.get("external_id") }))
+    purpose: PostingPurpose,
+) -> Result<Cells<PostingRow>, ApplyError> {
+    let transfer = rows.table::<TransferRow>().get(&[&id])?;
+    Ok(cells!(PostingRow {
+        purpose,
+        transaction: Some(id),
+        external_id: transfer.get(TransferRow::external_id)?
+    }))
 }
 
 /// The amounts that one event credits to an account and debits from it.
@@ -136,11 +154,11 @@ impl View<'_> {
         scope: StatementScope,
         page: Page,
     ) -> Result<StatementPage, QueryError> {
-        let of_account = Filter::equals("account", scope.account);
+        let of_account = PostingRow::account.equals(scope.account);
         let balance_after = |until: Option<Date>| -> Result<Amount, QueryError> {
             let filter = Filter { until, ..of_account.clone() };
             let (newest, _) = self.page(&POSTINGS, &filter, Page::newest(1))?;
-            newest.first().map_or(Ok(Amount::ZERO), |row| Ok(row.read("balance")?))
+            newest.first().map_or(Ok(Amount::ZERO), |row| Ok(row.cell(PostingRow::balance)?))
         };
         // `Date::minus` saturates at 1970-01-01, which has no previous day.
         let opening = match scope.from.filter(|from| from.minus(1) != *from) {

@@ -1,34 +1,46 @@
 //! Screening results for transfers, deposits and addresses. The log never contains the reasons
 //! behind them.
 
-use crate::{ApplyError, LoggedEvent, Rows};
-use serde_json::{Value, json};
+use crate::{ApplyError, LoggedEvent, Rows, ScreeningRow, ScreeningVerdictKind, cells};
 use strongroom_domain::{
     Event,
-    screening::{Party, ScreeningAuthor, ScreeningEvent, ScreeningSubject},
+    screening::{ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
 };
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, ScreeningRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let Event::Screening(ScreeningEvent::ScreeningResult(result)) = logged.event else {
         return Ok(());
     };
-    let none = || Value::Null;
     let (transaction, deposit, address, client) = match &result.about {
-        ScreeningSubject::Transfer(id) => (json!(id), none(), none(), none()),
-        ScreeningSubject::Deposit(id) => (none(), json!(id), none(), none()),
+        ScreeningSubject::Transfer(id) => (Some(*id), None, None, None),
+        ScreeningSubject::Deposit(id) => (None, Some(*id), None, None),
         ScreeningSubject::Address { address, client, .. } => {
-            (none(), none(), json!(address), json!(client))
+            (None, None, Some(address.clone()), Some(*client))
         }
     };
     let (until, proposal) = match &result.author {
-        ScreeningAuthor::Server { until, .. } => (json!(until), Value::Null),
-        ScreeningAuthor::Officers { proposal } => (Value::Null, json!(proposal)),
+        ScreeningAuthor::Server { until, .. } => (Some(*until), None),
+        ScreeningAuthor::Officers { proposal } => (None, Some(*proposal)),
     };
-    rows.insert(json!({
-        "recorded_at": logged.time, "transaction": transaction, "deposit": deposit,
-        "address": address, "client": client, "checked": result.check,
-        "verdict": result.verdict.name(),
-        "waits_for": result.verdict.party().map(Party::name),
-        "valid_until": until, "record": result.record, "proposal": proposal,
+    let verdict = match result.verdict {
+        ScreeningVerdict::Clear => ScreeningVerdictKind::Clear,
+        ScreeningVerdict::Refuse => ScreeningVerdictKind::Refuse,
+        ScreeningVerdict::Waiting(_) => ScreeningVerdictKind::Waiting,
+    };
+    rows.insert(cells!(ScreeningRow {
+        recorded_at: logged.time,
+        transaction,
+        deposit,
+        address,
+        client,
+        checked: result.check.clone(),
+        verdict,
+        waits_for: result.verdict.party(),
+        valid_until: until,
+        record: result.record,
+        proposal
     }))
 }

@@ -1,16 +1,20 @@
 //! The few events in the log that a security officer reviews, classified for the security monitor.
 
 use super::lists::is_listed;
-use crate::{ApplyError, DEPOSITS, FREEZES, GOVERNANCE, LoggedEvent, PROPOSALS, Row, Rows};
-use rusqlite::OptionalExtension as _;
-use serde_json::{Value, json};
+use crate::{
+    ApplyError, Cells, DepositRow, FreezeRow, GovernanceRow, LoggedEvent, ProposalRow, Rows,
+    SecurityCategory as Category, SecurityDetails, SecurityEventRow, SecuritySeverity as Severity,
+    cells,
+};
+use std::collections::BTreeSet;
 use strongroom_domain::{
-    ErrorCode, Event, Stream, UserId,
+    ErrorCode, Event, Reason, Stream, UserId,
     deposit::DepositEvent,
-    freeze::{FreezeEvent, Set},
-    governance::{GovernanceEvent, SignerChange, UserChange},
+    freeze::{FreezeEvent, FreezeScope, Set},
+    governance::{GovernanceEvent, Role, SignerChange, UserChange},
     key::KeyEvent,
     lists::ListEvent,
+    policy::Label,
     reconciliation::ReconciliationEvent,
     screening::{
         ScreeningAuthor, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
@@ -20,36 +24,44 @@ use strongroom_domain::{
 };
 
 /// An event's kind, category and severity, and its other cells.
-type Classified = (&'static str, &'static str, &'static str, Value);
+type Classified = (&'static str, Category, Severity, Cells<SecurityEventRow>);
 
-pub(super) fn apply(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+pub(super) fn apply(
+    rows: &Rows<'_, SecurityEventRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
     let mut events = classify(rows, logged)?.into_iter().chain(deposit_matches(rows, logged)?);
     events.try_for_each(|event| insert(rows, logged, event))
 }
 
 fn insert(
-    rows: &Rows<'_>,
+    rows: &Rows<'_, SecurityEventRow>,
     logged: &LoggedEvent<'_>,
     (kind, category, severity, cells): Classified,
 ) -> Result<(), ApplyError> {
     let mut actor = logged.actor.to_owned();
-    if let Some(proposal) = cells.get("proposal").and_then(Value::as_str)
-        && let Some(proposal) = rows.for_projection(&PROPOSALS).find(&[&proposal])?
+    if let Some(proposal) = cells.get(SecurityEventRow::proposal)?
+        && let Some(proposal) = rows.table::<ProposalRow>().find(&[&proposal])?
     {
-        actor = format!("user:{}", proposal.text("initiator"));
+        actor = format!("user:{}", proposal.get(ProposalRow::initiator)?);
     }
-    let mut row = json!({
-        "number": logged.number, "time": logged.time, "kind": kind, "category": category,
-        "severity": severity, "actor": actor, "stream": logged.stream.to_string(),
+    let row = cells!(SecurityEventRow {
+        number: logged.number,
+        time: logged.time,
+        kind: kind.to_owned(),
+        category,
+        severity,
+        actor,
+        stream: logged.stream.to_string()
     });
-    if let (Some(row), Value::Object(cells)) = (row.as_object_mut(), cells) {
-        row.extend(cells);
-    }
-    rows.insert(row)
+    rows.insert(row.and(cells))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "most events are routine")]
-fn classify(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<Option<Classified>, ApplyError> {
+fn classify(
+    rows: &Rows<'_, SecurityEventRow>,
+    logged: &LoggedEvent<'_>,
+) -> Result<Option<Classified>, ApplyError> {
     Ok(match logged.event {
         Event::Governance(event) => governance(rows, event)?,
         Event::Key(event) => key(event),
@@ -58,45 +70,87 @@ fn classify(rows: &Rows<'_>, logged: &LoggedEvent<'_>) -> Result<Option<Classifi
         Event::Screening(ScreeningEvent::ScreeningResult(result)) => screening(result),
         Event::Freeze(event) => Some(freeze(rows, event)?),
         Event::Reconciliation(ReconciliationEvent::DiscrepancyFound(found)) => {
-            let details = json!({ "discrepancy": found.discrepancy, "kind": found.kind });
-            Some(("discrepancy_found", "reconciliation", "high", json!({ "details": details })))
+            let details = SecurityDetails {
+                discrepancy: Some(found.discrepancy),
+                kind: Some(found.kind.clone()),
+                ..SecurityDetails::default()
+            };
+            Some((
+                "discrepancy_found",
+                Category::Reconciliation,
+                Severity::High,
+                cells!(SecurityEventRow { details: Some(details) }),
+            ))
         }
         Event::Reconciliation(ReconciliationEvent::DiscrepancyResolved(resolved)) => {
-            let details = json!({ "discrepancy": resolved.discrepancy });
-            let cells = json!({ "note": resolved.reason, "details": details });
-            Some(("discrepancy_resolved", "reconciliation", "medium", cells))
+            let details = SecurityDetails {
+                discrepancy: Some(resolved.discrepancy),
+                ..SecurityDetails::default()
+            };
+            let cells = cells!(SecurityEventRow {
+                note: Some(resolved.reason.clone()),
+                details: Some(details)
+            });
+            Some(("discrepancy_resolved", Category::Reconciliation, Severity::Medium, cells))
         }
         _ => None,
     })
 }
 
-fn governance(rows: &Rows<'_>, event: &GovernanceEvent) -> Result<Option<Classified>, ApplyError> {
+fn governance(
+    rows: &Rows<'_, SecurityEventRow>,
+    event: &GovernanceEvent,
+) -> Result<Option<Classified>, ApplyError> {
     Ok(Some(match event {
         GovernanceEvent::Initialized(_) => return Ok(None),
         GovernanceEvent::UsersChanged(changed) => {
             let user = changed.change.user();
-            let details = rights(rows, &changed.change)?;
+            let granted = rights(rows, &changed.change)?;
             // The other changes concern the quorums, witnesses and keys that protect everything else.
-            let severity = if user.is_some() { "medium" } else { "high" };
-            let cells = json!({ "user": user, "proposal": changed.proposal, "details": details });
-            (changed.change.name(), "access", severity, cells)
+            let severity = if user.is_some() { Severity::Medium } else { Severity::High };
+            let cells = cells!(SecurityEventRow {
+                user,
+                proposal: Some(changed.proposal),
+                details: granted
+            });
+            (changed.change.name(), Category::Access, severity, cells)
         }
         GovernanceEvent::UserSuspended(suspended) => {
-            let cells = json!({ "user": suspended.user, "note": suspended.reason });
-            ("user_suspended", "access", "high", cells)
+            let cells = cells!(SecurityEventRow {
+                user: Some(suspended.user),
+                note: Some(suspended.reason.clone())
+            });
+            ("user_suspended", Category::Access, Severity::High, cells)
         }
         GovernanceEvent::UserReinstated(reinstated) => {
-            let cells = json!({ "user": reinstated.user, "proposal": reinstated.proposal });
-            ("user_reinstated", "access", "medium", cells)
+            let cells = cells!(SecurityEventRow {
+                user: Some(reinstated.user),
+                proposal: Some(reinstated.proposal)
+            });
+            ("user_reinstated", Category::Access, Severity::Medium, cells)
         }
         GovernanceEvent::PolicyChanged(changed) => {
-            let details = json!({ "version": changed.policy.version });
-            let cells = json!({ "proposal": changed.proposal, "details": details });
-            ("policy_changed", "policy", "medium", cells)
+            let details = SecurityDetails {
+                version: Some(changed.policy.version),
+                ..SecurityDetails::default()
+            };
+            let cells = cells!(SecurityEventRow {
+                proposal: Some(changed.proposal),
+                details: Some(details)
+            });
+            ("policy_changed", Category::Policy, Severity::Medium, cells)
         }
         GovernanceEvent::PolicyTightened(tightened) => {
-            let details = json!({ "version": tightened.policy.version });
-            ("policy_tightened", "policy", "medium", json!({ "details": details }))
+            let details = SecurityDetails {
+                version: Some(tightened.policy.version),
+                ..SecurityDetails::default()
+            };
+            (
+                "policy_tightened",
+                Category::Policy,
+                Severity::Medium,
+                cells!(SecurityEventRow { details: Some(details) }),
+            )
         }
         GovernanceEvent::SignersChanged(changed) => {
             let (kind, signer) = match &changed.change {
@@ -104,100 +158,152 @@ fn governance(rows: &Rows<'_>, event: &GovernanceEvent) -> Result<Option<Classif
                 SignerChange::Retire { signer } => ("signer_retired", *signer),
             };
             let stream = Stream::Signer(signer).to_string();
-            (kind, "keys", "medium", json!({ "proposal": changed.proposal, "stream": stream }))
+            (
+                kind,
+                Category::Keys,
+                Severity::Medium,
+                cells!(SecurityEventRow { proposal: Some(changed.proposal), stream }),
+            )
         }
-        GovernanceEvent::LogRolledBack(_) => ("log_rolled_back", "access", "high", json!({})),
+        GovernanceEvent::LogRolledBack(_) => {
+            ("log_rolled_back", Category::Access, Severity::High, Cells::default())
+        }
     }))
 }
 
-/// Returns the rights that a change grants and those that it replaces, or null if it grants none.
+/// Returns the rights that a change grants and those that it replaces, or `None` if it grants none.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other changes name no roles")]
-fn rights(rows: &Rows<'_>, change: &UserChange) -> Result<Value, ApplyError> {
+fn rights(
+    rows: &Rows<'_, SecurityEventRow>,
+    change: &UserChange,
+) -> Result<Option<SecurityDetails>, ApplyError> {
     Ok(match change {
-        UserChange::Enroll(user) => json!({ "roles": user.roles, "groups": user.groups }),
+        UserChange::Enroll(user) => Some(granted(&user.roles, Some(&user.groups))),
         UserChange::ChangeRights { user, roles, groups } => {
-            let previous = last_rights(rows, *user)?;
-            let previous = |name| previous.as_ref().map(|rights| rights.texts(name));
-            json!({
-                "roles": roles, "previous_roles": previous("roles"),
-                "groups": groups, "previous_groups": previous("groups"),
+            let previous = last_rights(rows, *user)?.unwrap_or_default();
+            Some(SecurityDetails {
+                previous_roles: previous.roles,
+                previous_groups: previous.groups,
+                ..granted(roles, Some(groups))
             })
         }
-        UserChange::EnrollServiceAccount(account) => json!({ "roles": account.roles }),
-        _ => Value::Null,
+        UserChange::EnrollServiceAccount(account) => Some(granted(&account.roles, None)),
+        _ => None,
     })
 }
 
+fn granted(roles: &BTreeSet<Role>, groups: Option<&BTreeSet<Label>>) -> SecurityDetails {
+    SecurityDetails {
+        roles: Some(roles.clone()),
+        groups: groups.cloned(),
+        ..SecurityDetails::default()
+    }
+}
+
 /// Returns the `roles` and `groups` that a user was last granted, by a quorum or at genesis.
-fn last_rights(rows: &Rows<'_>, user: UserId) -> Result<Option<Row>, ApplyError> {
-    let user = user.to_string();
+fn last_rights(
+    rows: &Rows<'_, SecurityEventRow>,
+    user: UserId,
+) -> Result<Option<SecurityDetails>, ApplyError> {
     let sql = "SELECT row FROM security_events
                WHERE category = 'access' AND user = ? AND +kind IN ('enroll', 'change_rights')
                ORDER BY row DESC LIMIT 1";
-    let granted = rows.db().prepare_cached(sql)?.query_row([&user], |row| row.get(0)).optional()?;
-    if let Some(number) = granted {
-        return Ok(rows.numbered(number)?.map(|event| Row::from_json(event.get("details"))));
+    if let Some(event) = rows.query(sql, [user.to_string()])? {
+        return Ok(event.get(SecurityEventRow::details)?);
     }
-    Ok(rows.for_projection(&GOVERNANCE).numbered(1)?.and_then(|genesis| {
-        let users = Row::from_json(genesis.get("governance")).rows("users");
-        users.into_iter().find(|initial| initial.text("id") == user)
-    }))
+    let Some(genesis) = rows.table().query("SELECT row FROM governance", [])? else {
+        return Ok(None);
+    };
+    let users = genesis.get(GovernanceRow::governance)?.users;
+    let initial = users.iter().find(|initial| initial.id == user);
+    Ok(initial.map(|initial| granted(&initial.roles, Some(&initial.groups))))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a ceremony's steps")]
 fn key(event: &KeyEvent) -> Option<Classified> {
     let (kind, severity, cells) = match event {
-        KeyEvent::Activated(_) => ("key_generated", "info", json!({})),
-        KeyEvent::EpochAdvanced(_) => ("key_shares_changed", "medium", json!({})),
-        KeyEvent::Retired(_) => ("key_retired", "info", json!({})),
-        KeyEvent::Quarantined(event) => {
-            ("key_quarantined", "high", json!({ "reason": event.reason }))
-        }
-        KeyEvent::Halted(event) => ("key_quarantined", "high", json!({ "note": event.reason })),
-        KeyEvent::Released(event) => {
-            ("key_released", "medium", json!({ "proposal": event.proposal }))
-        }
+        KeyEvent::Activated(_) => ("key_generated", Severity::Info, Cells::default()),
+        KeyEvent::EpochAdvanced(_) => ("key_shares_changed", Severity::Medium, Cells::default()),
+        KeyEvent::Retired(_) => ("key_retired", Severity::Info, Cells::default()),
+        KeyEvent::Quarantined(event) => (
+            "key_quarantined",
+            Severity::High,
+            cells!(SecurityEventRow { reason: Some(event.reason.clone()) }),
+        ),
+        KeyEvent::Halted(event) => (
+            "key_quarantined",
+            Severity::High,
+            cells!(SecurityEventRow { note: Some(event.reason.clone()) }),
+        ),
+        KeyEvent::Released(event) => (
+            "key_released",
+            Severity::Medium,
+            cells!(SecurityEventRow { proposal: Some(event.proposal) }),
+        ),
         _ => return None,
     };
-    Some((kind, "keys", severity, cells))
+    Some((kind, Category::Keys, severity, cells))
 }
 
 fn signer(event: &SignerEvent) -> Option<Classified> {
     let (kind, severity, cells) = match event {
         SignerEvent::Enrolled(_) => return None,
-        SignerEvent::Reached(_) => ("signer_connected", "info", json!({})),
-        SignerEvent::Lost(lost) => {
-            ("signer_unreachable", "medium", json!({ "reason": lost.reason }))
-        }
-        SignerEvent::Quarantined(event) => {
-            ("signer_quarantined", "high", json!({ "note": event.reason }))
-        }
-        SignerEvent::Released(event) => {
-            ("signer_released", "medium", json!({ "proposal": event.proposal }))
-        }
+        SignerEvent::Reached(_) => ("signer_connected", Severity::Info, Cells::default()),
+        SignerEvent::Lost(lost) => (
+            "signer_unreachable",
+            Severity::Medium,
+            cells!(SecurityEventRow { reason: Some(lost.reason.clone()) }),
+        ),
+        SignerEvent::Quarantined(event) => (
+            "signer_quarantined",
+            Severity::High,
+            cells!(SecurityEventRow { note: Some(event.reason.clone()) }),
+        ),
+        SignerEvent::Released(event) => (
+            "signer_released",
+            Severity::Medium,
+            cells!(SecurityEventRow { proposal: Some(event.proposal) }),
+        ),
         SignerEvent::OfflineSessionCompleted(session) => {
-            ("offline_session", "info", json!({ "details": { "seal": session.seal } }))
+            let details =
+                SecurityDetails { seal: Some(session.seal.clone()), ..SecurityDetails::default() };
+            ("offline_session", Severity::Info, cells!(SecurityEventRow { details: Some(details) }))
         }
     };
-    Some((kind, "keys", severity, cells))
+    Some((kind, Category::Keys, severity, cells))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a transfer's progress")]
 fn transfer(event: &TransferEvent) -> Option<Classified> {
-    let blocked = |code, reason| match code {
-        ErrorCode::DestinationListed => ("sanctions_match", "sanctions", "high", json!({})),
-        _ => ("withdrawal_blocked", "policy", "info", json!({ "reason": reason })),
+    let blocked = |code, reason: &Reason| match code {
+        ErrorCode::DestinationListed => {
+            ("sanctions_match", Category::Sanctions, Severity::High, Cells::default())
+        }
+        _ => (
+            "withdrawal_blocked",
+            Category::Policy,
+            Severity::Info,
+            cells!(SecurityEventRow { reason: Some(reason.clone()) }),
+        ),
     };
     Some(match event {
         TransferEvent::Blocked(event) => blocked(event.code, &event.reason),
         TransferEvent::Refused(event) => blocked(event.code, &event.reason),
         TransferEvent::AttemptRefused(refused) => {
             let actor = format!("signer:{}", refused.signer);
-            ("signer_refused", "keys", "high", json!({ "reason": refused.reason, "actor": actor }))
+            (
+                "signer_refused",
+                Category::Keys,
+                Severity::High,
+                cells!(SecurityEventRow { reason: Some(refused.reason.clone()), actor }),
+            )
         }
-        TransferEvent::Stopped(stopped) => {
-            ("withdrawal_stopped", "freezes", "medium", json!({ "note": stopped.reason }))
-        }
+        TransferEvent::Stopped(stopped) => (
+            "withdrawal_stopped",
+            Category::Freezes,
+            Severity::Medium,
+            cells!(SecurityEventRow { note: Some(stopped.reason.clone()) }),
+        ),
         _ => return None,
     })
 }
@@ -205,7 +311,7 @@ fn transfer(event: &TransferEvent) -> Option<Classified> {
 /// Returns a match for each deposit that is held for a listed source address as of this event. No event
 /// records that, because every reader derives it.
 fn deposit_matches(
-    rows: &Rows<'_>,
+    rows: &Rows<'_, SecurityEventRow>,
     logged: &LoggedEvent<'_>,
 ) -> Result<Vec<Classified>, ApplyError> {
     use GovernanceEvent::{PolicyChanged, PolicyTightened};
@@ -221,12 +327,16 @@ fn deposit_matches(
     };
     let mut matches = Vec::new();
     for id in candidates {
-        let deposit = rows.for_projection(&DEPOSITS).get(&[&id])?;
-        for source in deposit.texts("source_addresses") {
-            let source = source.parse().map_err(|error| ApplyError::Misfit(format!("{error}")))?;
+        let deposit = rows.table::<DepositRow>().get(&[&id])?;
+        for source in deposit.get(DepositRow::source_addresses)?.into_iter().flatten() {
             if is_listed(rows, &source)? {
                 let stream = format!("deposit-{id}");
-                matches.push(("sanctions_match", "sanctions", "high", json!({ "stream": stream })));
+                matches.push((
+                    "sanctions_match",
+                    Category::Sanctions,
+                    Severity::High,
+                    cells!(SecurityEventRow { stream }),
+                ));
                 break;
             }
         }
@@ -235,7 +345,7 @@ fn deposit_matches(
 }
 
 /// Returns the IDs of the deposits that await screening and have no match yet.
-fn unmatched_deposits(rows: &Rows<'_>) -> Result<Vec<String>, ApplyError> {
+fn unmatched_deposits(rows: &Rows<'_, SecurityEventRow>) -> Result<Vec<String>, ApplyError> {
     let sql = "SELECT deposit FROM deposits WHERE state = 'pending_screening' AND 'deposit-' || deposit
                NOT IN (SELECT stream FROM security_events WHERE kind = 'sanctions_match') ORDER BY row";
     Ok(rows.db().prepare_cached(sql)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?)
@@ -245,12 +355,12 @@ fn unmatched_deposits(rows: &Rows<'_>) -> Result<Vec<String>, ApplyError> {
 fn screening(result: &ScreeningResult) -> Option<Classified> {
     let proposal = match &result.author {
         ScreeningAuthor::Server { .. } => None,
-        ScreeningAuthor::Officers { proposal } => Some(proposal),
+        ScreeningAuthor::Officers { proposal } => Some(*proposal),
     };
     let (kind, severity) = match result.verdict {
         // This may have been a sanctions match or a random sample, which the log doesn't reveal.
-        ScreeningVerdict::Clear if proposal.is_some() => ("hold_released", "high"),
-        ScreeningVerdict::Refuse => ("screening_refused", "medium"),
+        ScreeningVerdict::Clear if proposal.is_some() => ("hold_released", Severity::High),
+        ScreeningVerdict::Refuse => ("screening_refused", Severity::Medium),
         ScreeningVerdict::Clear | ScreeningVerdict::Waiting(_) => return None,
     };
     let stream = match &result.about {
@@ -258,26 +368,42 @@ fn screening(result: &ScreeningResult) -> Option<Classified> {
         ScreeningSubject::Deposit(id) => Stream::Deposit(*id),
         ScreeningSubject::Address { .. } => Stream::Clients,
     };
-    let cells = json!({ "proposal": proposal, "stream": stream.to_string() });
-    Some((kind, "sanctions", severity, cells))
+    let cells = cells!(SecurityEventRow { proposal, stream: stream.to_string() });
+    Some((kind, Category::Sanctions, severity, cells))
 }
 
-fn freeze(rows: &Rows<'_>, event: &FreezeEvent) -> Result<Classified, ApplyError> {
+fn freeze(
+    rows: &Rows<'_, SecurityEventRow>,
+    event: &FreezeEvent,
+) -> Result<Classified, ApplyError> {
+    let frozen = |scope: FreezeScope| SecurityDetails {
+        covers: Some(scope.to_string()),
+        scope: Some(scope),
+        ..SecurityDetails::default()
+    };
     let set = |kind, set: &Set| {
-        let details = json!({ "scope": set.scope, "covers": set.scope.to_string() });
+        let details = frozen(set.scope.clone());
         let actor = format!("user:{}", set.user);
         // No user wrote the reason of a rollback's freeze.
-        let note = (set.user != UserId::SERVER).then_some(&set.reason);
-        (kind, "freezes", "high", json!({ "note": note, "details": details, "actor": actor }))
+        let note = (set.user != UserId::SERVER).then(|| set.reason.clone());
+        (
+            kind,
+            Category::Freezes,
+            Severity::High,
+            cells!(SecurityEventRow { note, details: Some(details), actor }),
+        )
     };
     Ok(match event {
         FreezeEvent::Set(event) => set("freeze_set", event),
         FreezeEvent::HaltRecorded(recorded) => set("emergency_halt", &recorded.to_freeze()),
         FreezeEvent::Lifted(lifted) => {
-            let freeze = rows.for_projection(&FREEZES).get(&[&lifted.freeze])?;
-            let details = json!({ "scope": freeze.get("scope"), "covers": freeze.get("covers") });
-            let cells = json!({ "proposal": lifted.proposal, "details": details });
-            ("freeze_lifted", "freezes", "medium", cells)
+            let freeze = rows.table::<FreezeRow>().get(&[&lifted.freeze])?;
+            let details = frozen(freeze.get(FreezeRow::scope)?);
+            let cells = cells!(SecurityEventRow {
+                proposal: Some(lifted.proposal),
+                details: Some(details)
+            });
+            ("freeze_lifted", Category::Freezes, Severity::Medium, cells)
         }
     })
 }

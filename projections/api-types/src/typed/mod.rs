@@ -19,7 +19,7 @@ pub(crate) use column_type::column_types;
 pub use column_type::{ColumnType, RenderedReason};
 pub(crate) use macros::{child_rows, field_column, nested, object, one_of, row, unraw};
 
-use crate::{Column, Filter, Projection, Row};
+use crate::{Column, Filter, Projection, Row, RowMisfit};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::marker::PhantomData;
@@ -84,11 +84,37 @@ impl<R> Default for Cells<R> {
 }
 
 impl<R> Cells<R> {
+    /// Wraps a row that was read from the table of `R`.
+    pub fn stored(row: Row) -> Self {
+        Self { values: row.0, row: PhantomData }
+    }
+
+    /// Returns a column's value.
+    pub fn get<T: ColumnType>(&self, column: TypedColumn<R, T>) -> Result<T::Stored, CellError> {
+        decode(column.name, self.values.get(column.name).cloned().unwrap_or(Value::Null))
+    }
+
     /// Sets a column.
+    pub fn set<T: ColumnType>(&mut self, column: TypedColumn<R, T>, value: T::Stored) {
+        self.values.insert(column.name.to_owned(), json!(value));
+    }
+
+    /// Like [`Self::set`], for chaining.
     #[must_use]
     pub fn with<T: ColumnType>(mut self, column: TypedColumn<R, T>, value: T::Stored) -> Self {
-        self.values.insert(column.name.to_owned(), json!(value));
+        self.set(column, value);
         self
+    }
+
+    /// Computes a column's new value from its old one. Fails if `change` returns `None`.
+    pub fn modify<T: ColumnType>(
+        &mut self,
+        column: TypedColumn<R, T>,
+        change: impl FnOnce(T::Stored) -> Option<T::Stored>,
+    ) -> Result<(), RowMisfit> {
+        let value = change(self.get(column)?).ok_or(RowMisfit)?;
+        self.set(column, value);
+        Ok(())
     }
 
     /// Adds further cells, so that a single statement writes them all.

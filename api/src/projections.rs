@@ -96,25 +96,21 @@ impl Endpoint {
     }
 }
 
-static SEARCH: Column = Column::text(
-    "q",
-    "Example",
-    "Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its \
+static SEARCH: Column = Column::new::<String>("q", "Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its \
      last 8 characters, an address, or a transaction's txid. One or two characters match \
-     only the beginning of a name.",
-);
+     only the beginning of a name.").example("Example");
 
 static DAYS: [Column; 2] = [
-    Column::text(
+    Column::new::<String>(
         "since",
-        "2026-01-01",
         "Returns only rows that were created on this day or later, in UTC.",
-    ),
-    Column::text(
+    )
+    .example("2026-01-01"),
+    Column::new::<String>(
         "until",
-        "2026-01-31",
         "Returns only rows that were created on this day or earlier, in UTC.",
-    ),
+    )
+    .example("2026-01-31"),
 ];
 
 /// All endpoints that are served from projections.

@@ -213,7 +213,7 @@ impl<'a> JsonRows<'a> {
         let overwritten = self.projection.columns.iter().filter(|column| {
             column.is_stored()
                 && !column.has_days()
-                && ![UPDATED_AT.name, LOG_POSITION.name].contains(&column.name)
+                && ![UPDATED_AT, LOG_POSITION].contains(&column.name)
         });
         let cell = |column: &Column| (column.name, row.get(column.name).cloned());
         self.update(key, overwritten.map(cell).collect())
@@ -255,7 +255,7 @@ impl<'a> JsonRows<'a> {
         }
         // Reads only these columns, because a full row can contain a policy or a thousand legs.
         let client = self.projection.owner.and(self.projection.column("client"));
-        let names = [object.id_column(), LOG_POSITION.name].into_iter();
+        let names = [object.id_column(), LOG_POSITION].into_iter();
         let names = names.chain(client.map(|column| column.name));
         let mut stored = self.read_columns(key, names.chain(fields().map(|(name, _)| *name)))?;
         let mut previous = Map::new();
@@ -269,7 +269,7 @@ impl<'a> JsonRows<'a> {
         if previous.is_empty() {
             return Ok(false);
         }
-        let is_repeated = stored.get(LOG_POSITION.name) == self.entry.head.position.get();
+        let is_repeated = stored.get(LOG_POSITION) == self.entry.head.position.get();
         // An event exposes the object before and after the change, so if the owner changes, neither
         // client may see it.
         if previous.contains_key("client") {
@@ -297,7 +297,7 @@ impl<'a> JsonRows<'a> {
 
     fn version_columns(&self) -> Value {
         let position = self.entry.head.position.get();
-        json!({ UPDATED_AT.name: self.entry.time, LOG_POSITION.name: position })
+        json!({ UPDATED_AT: self.entry.time, LOG_POSITION: position })
     }
 
     /// Reads a row, which must exist, passes it to `change`, and writes back what changed. `change`

@@ -11,13 +11,13 @@ use strongroom_domain::{
     policy::Policy,
     proposal::{Proposal, Subject},
 };
-use strongroom_projections::{Filter, PROPOSALS, Page, Row};
+use strongroom_projections::{ApprovalState, PROPOSALS, Page, ProposalRow, Row, objects};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation,
-    details::lapsed_voters,
-    objects,
+    live_columns::add_lapsed_voters,
+    objects::Rendered,
     operation::{get, get_with_query, post, post_without_body},
     proposals::MAX_POLICY_BYTES,
     views,
@@ -39,7 +39,7 @@ fn about_proposals() -> Vec<Operation> {
     vec![
         get("read_proposal", "/api/v1/approvals/{id}", |application, call| async move {
             let proposal = application.proposal(&call.caller, call.id()?).await?;
-            Ok(objects::Approval(application.row_to_json(&PROPOSALS, proposal)))
+            Ok(application.rendered::<objects::Approval>(proposal))
         })
         .published_as("approval")
         .says("Returns an approval request.", "")
@@ -326,23 +326,29 @@ impl Application {
     /// ones.
     pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<Row>, ApiError> {
         let first: Vec<_> = first.iter().take(100).map(ToString::to_string).collect();
-        let open = Filter::equals("state", "pending");
+        let open = ProposalRow::state.equals(ApprovalState::Pending);
         let rows = self.read(move |view| {
-            let mut rows = view.matching(&PROPOSALS, "proposal", &first)?;
-            let (mut others, _) = view.page(&PROPOSALS, &open, Page::newest(100))?;
-            others.retain(|row| first.iter().all(|id| id != row.text("proposal")));
-            rows.append(&mut others);
+            let mut rows = view.matching(&PROPOSALS, ProposalRow::proposal.name, &first)?;
+            // One may have closed meanwhile, and its reason wouldn't be rendered.
+            rows.retain(|row| matches!(row.cell(ProposalRow::reason), Ok(None)));
+            for row in view.page(&PROPOSALS, &open, Page::newest(100))?.0 {
+                if !first.contains(&row.cell(ProposalRow::proposal)?.to_string()) {
+                    rows.push(row);
+                }
+            }
             Ok(rows)
         });
         let mut rows = rows.await?;
         for row in &mut rows {
-            let lapsed = self.stop_if_corrupt(lapsed_voters(self, row))?;
-            row.0.insert("lapsed_voters".to_owned(), lapsed);
+            self.stop_if_corrupt(add_lapsed_voters(self, row))?;
         }
         Ok(rows)
     }
 
-    async fn cast_vote(self, call: Call<CastVote>) -> Result<objects::Approval, ApiError> {
+    async fn cast_vote(
+        self,
+        call: Call<CastVote>,
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let CastVote { vote, key, signature, evidence } = request;
@@ -372,7 +378,10 @@ impl Application {
         }
     }
 
-    async fn relay_vote(self, call: Call<RelayVote>) -> Result<objects::Approval, ApiError> {
+    async fn relay_vote(
+        self,
+        call: Call<RelayVote>,
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.bus().read(|state| check_relayed(state, caller.user, &request, proposal))?;
@@ -390,7 +399,10 @@ impl Application {
         self.record_vote(&caller, idempotency, proposal, signed).await
     }
 
-    async fn relay_passkey(self, call: Call<RelayPasskey>) -> Result<objects::Approval, ApiError> {
+    async fn relay_passkey(
+        self,
+        call: Call<RelayPasskey>,
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
         // Otherwise, a user with the compliance role could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::ServiceAccount { .. }) {
@@ -410,7 +422,7 @@ impl Application {
         idempotency: IdempotentRequest,
         proposal: ProposalId,
         signed: SignedVote,
-    ) -> Result<objects::Approval, ApiError> {
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let SignedVote { vote, approver, key, evidence } = signed;
         // The server or a signer may have been downgraded since the protocol version was proposed.
         if vote == Vote::Approve
@@ -472,7 +484,7 @@ impl Application {
     }
 
     /// Cancels a proposal. Transfers have a separate operation, `cancel_transfer`.
-    async fn cancel_proposal(self, call: Call) -> Result<objects::Approval, ApiError> {
+    async fn cancel_proposal(self, call: Call) -> Result<Rendered<objects::Approval>, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
         self.execute(&call.caller, call.idempotency, command, Value::Null).await?;
@@ -492,7 +504,7 @@ struct TightenPolicy {
 
 impl Application {
     /// Vetoes an approved change, which is possible only before it takes effect.
-    async fn veto_proposal(self, call: Call) -> Result<objects::Approval, ApiError> {
+    async fn veto_proposal(self, call: Call) -> Result<Rendered<objects::Approval>, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };
         self.execute(&call.caller, call.idempotency, command, Value::Null).await?;

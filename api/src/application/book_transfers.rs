@@ -9,10 +9,11 @@ use strongroom_domain::{
     proposal::{Blocked, BookTransfer, Subject},
     reasons::external_id_used_by_book_transfer,
 };
-use strongroom_projections::{BOOK_TRANSFERS, Filter};
+use strongroom_projections::{BookTransferRow, objects};
 
 use super::{
-    ApiError, Application, Call, Caller, Operation, objects,
+    ApiError, Application, Call, Caller, Operation,
+    objects::Rendered,
     operation::post,
     orders::{index_mismatch, read_amount},
 };
@@ -102,7 +103,7 @@ impl Application {
     async fn create_book_transfer(
         self,
         call: Call<CreateBookTransfer>,
-    ) -> Result<objects::BookTransfer, ApiError> {
+    ) -> Result<Rendered<objects::BookTransfer>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let expires_in_s = request.expires_in_s;
         let order = self.book_transfer_order(request)?;
@@ -148,8 +149,8 @@ impl Application {
         &self,
         BookTransferOrder { subject: order, requested_date }: &BookTransferOrder,
     ) -> Result<Option<ProposalId>, ApiError> {
-        let filter = Filter::equals("external_id", order.external_id.as_str());
-        let found = self.order_entry(&BOOK_TRANSFERS, filter, *requested_date).await?;
+        let filter = BookTransferRow::external_id.equals(order.external_id.clone());
+        let found = self.order_entry(BookTransferRow::order_date, filter, *requested_date).await?;
         let Some((entry, is_same_date)) = found else { return Ok(None) };
         let (original, mut refusal) = if let Command::BlockBookTransfer(Blocked {
             order,

@@ -2,9 +2,10 @@
 
 use serde::Deserialize;
 use strongroom_domain::{ClientId, Command, account::AccountKind, governance::Role, policy::Label};
+use strongroom_projections::objects;
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Caller, Operation, objects, operation::post};
+use super::{ApiError, Application, Call, Caller, Operation, objects::Rendered, operation::post};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
@@ -39,7 +40,10 @@ struct CreateClient {
 }
 
 impl Application {
-    async fn create_client(self, call: Call<CreateClient>) -> Result<objects::Client, ApiError> {
+    async fn create_client(
+        self,
+        call: Call<CreateClient>,
+    ) -> Result<Rendered<objects::Client>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let CreateClient { external_id, kind, label } = request;
         if external_id == Label::default_house_client() {

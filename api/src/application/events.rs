@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use strongroom_domain::{State, Tokens, reason::ReasonRenderer};
 use strongroom_projections::{
-    EVENT_TYPES, EVENTS, Filter, ObjectEvent, Page, QueryError, Row, View,
+    EVENT_TYPES, EVENTS, EventRow, Filter, ObjectEvent, Page, QueryError, Row, View,
 };
 use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
@@ -145,11 +145,11 @@ impl Event {
             previous
         });
         Self {
-            id: row.text("event").to_owned(),
+            id: row.event.to_string(),
             object: "event",
-            kind: row.text("type").to_owned(),
-            created_at: row.text("time").to_owned(),
-            log_position: Some(row.position()),
+            kind: row.r#type.clone(),
+            created_at: row.time.to_string(),
+            log_position: Some(row.position),
             cursor: Some(cursor_after(event).to_string()),
             data: with_unverified(object, data, None).into(),
             previous_attributes,
@@ -185,7 +185,8 @@ impl EventPage {
         if !has_more && !page.newest_first {
             let newest = view.row_page(&EVENTS, &Filter::default(), Page::newest(1))?;
             if let Some((number, event)) = newest.last.zip(newest.rows.first()) {
-                found.next_cursor = ListCursor::after_event(number, event.text("event"));
+                found.next_cursor =
+                    ListCursor::after_event(number, &event.cell(EventRow::event)?.to_string());
             }
         }
         Ok(found)
@@ -193,7 +194,7 @@ impl EventPage {
 }
 
 fn cursor_after(event: &ObjectEvent) -> ListCursor {
-    ListCursor::after_event(event.number, event.event.text("event"))
+    ListCursor::after_event(event.number, &event.event.event.to_string())
 }
 
 impl EventQuery {
@@ -204,9 +205,11 @@ impl EventQuery {
                 let problem = format!("expected one of {}", EVENT_TYPES.join(", "));
                 return Err(ApiError::invalid_field("type", problem));
             }
-            filter.cells.push(("type", event_type.as_str().into()));
+            filter = filter.and(EventRow::r#type, event_type.clone());
         }
-        filter.cells.extend(self.object_id.map(|id| ("object_id", id.to_string().into())));
+        if let Some(id) = self.object_id {
+            filter = filter.and(EventRow::object_id, id);
+        }
         Ok(filter)
     }
 }
@@ -274,12 +277,12 @@ impl Application {
         caller: &Caller,
         id: Uuid,
     ) -> Result<ObjectEvent, ApiError> {
-        let filter = Filter::equals("event", id);
+        let filter = EventRow::event.equals(id);
         let event =
             self.read(move |view| view.event_page(&filter, Page::oldest(1))?.0.next().transpose());
         let missing = || ApiError::NotFound { what: "event", id: id.to_string() };
         let event = event.await?.ok_or_else(missing)?;
-        Self::require_client(caller, event.event.text("client").parse().ok(), missing)?;
+        Self::require_client(caller, event.event.client, missing)?;
         Ok(event)
     }
 }

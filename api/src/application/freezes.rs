@@ -14,7 +14,9 @@ use strongroom_domain::{
     key::Halted,
     transfer::Stopped,
 };
-use strongroom_projections::{FREEZES, Filter, Page, QueryError, Row, TRANSFERS};
+use strongroom_projections::{
+    FREEZES, FreezeRow, FreezeState, Page, QueryError, Row, TRANSFERS, TransferRow, TransferState,
+};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -163,9 +165,9 @@ impl Application {
     /// Returns the queue, with the newest 500 transfers and freezes at most.
     pub async fn queue(&self, caller: &Caller) -> Result<Queue, ApiError> {
         let newest = Page::newest(SHOWN);
-        let approved = Filter::equals("state", "approved");
+        let approved = TransferRow::state.equals(TransferState::Approved);
         let (rows, _) = self.rows(caller, &TRANSFERS, approved, newest).await?;
-        let in_force = Filter::equals("state", "in_force");
+        let in_force = FreezeRow::state.equals(FreezeState::InForce);
         let (freezes, _) = self.rows(caller, &FREEZES, in_force, newest).await?;
         let waiting = rows.into_iter().map(waiting).collect::<Result<Vec<_>, _>>();
         let mut waiting = self.stop_if_corrupt(waiting)?;
@@ -175,7 +177,9 @@ impl Application {
 }
 
 fn waiting(row: Row) -> Result<Waiting, QueryError> {
-    let approved_at: Timestamp = row.read("approved_at")?;
-    let free_at = approved_at.plus_seconds(row.read("delay_s")?);
+    let approved_at = row.cell(TransferRow::approved_at)?;
+    let approved_at =
+        approved_at.ok_or_else(|| QueryError::Corrupt("an approval has no time".to_owned()))?;
+    let free_at = approved_at.plus_seconds(row.cell(TransferRow::delay_s)?);
     Ok(Waiting { row, free_at })
 }

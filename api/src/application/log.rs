@@ -8,18 +8,17 @@ use std::{
 
 use futures::{Stream, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use strongroom_commands::checkpoints::{CosignedCheckpoint, Health, Policy};
 use strongroom_domain::{TransferId, governance::Role};
 use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
 use strongroom_follower::NO_CHECKPOINT_YET;
-use strongroom_projections::TRANSFERS;
+use strongroom_projections::{ENTRIES, EntryRow, Row};
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
     ApiError, Application, Call, Caller, Host, Operation, ReasonPresenter,
-    details::{Detail, transfer_streams},
+    details::transfer_streams,
     operation::{get, get_with_query},
     paging::page_limit,
     views,
@@ -375,10 +374,10 @@ impl Application {
         caller: &Caller,
         transfer: TransferId,
     ) -> Result<String, ApiError> {
-        static ENTRIES: &[Detail] = &[Detail::Entries(transfer_streams)];
-        let item = self.item(caller, &TRANSFERS, ENTRIES, transfer.to_string()).await?;
-        let entries = item.get("entries").and_then(Value::as_array).into_iter().flatten();
-        let positions = entries.filter_map(|entry| entry.get("position")?.as_u64());
+        let streams = transfer_streams(&self.transfer(caller, transfer).await?)?;
+        let entries =
+            self.read(move |view| view.matching(&ENTRIES, EntryRow::stream.name, &streams)).await?;
+        let positions = entries.iter().map(Row::position);
         Ok(joined_text(&self.receipts(positions.collect()).await?))
     }
 

@@ -1,19 +1,19 @@
 //! Renders API objects for responses. [`ObjectType`] defines their fields, and this module adds
 //! `unverified`.
 
-use std::{fmt::Display, time::Duration};
+use std::{borrow::Cow, fmt::Display, marker::PhantomData, time::Duration};
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 use strongroom_domain::State;
-use strongroom_projections::{self as projections, Filter, ObjectType, Projection, Row};
+use strongroom_projections::{ApiObject, Filter, ObjectType, Projection, Row};
 use tokio::time::Instant;
-use utoipa::ToSchema;
-
-use super::{
-    ApiError, Application, Caller,
-    details::{ComputedField, added_to},
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{ObjectBuilder, RefOr, Schema},
 };
+
+use super::{ApiError, Application, Caller};
 
 /// The field with the values that don't follow from the log alone.
 pub(crate) const UNVERIFIED: &str = "unverified";
@@ -22,64 +22,22 @@ pub(crate) const UNVERIFIED: &str = "unverified";
 /// effect.
 const WRITE_VISIBLE_WITHIN: Duration = Duration::from_secs(10);
 
-/// An API object as the response of an operation.
-pub(super) trait ObjectResponse {
-    /// The object's type.
-    const TYPE: &'static ObjectType;
+/// A response that is the API object `T`. Its OpenAPI schema is generated from the [`ObjectType`].
+#[derive(Serialize)]
+#[serde(transparent)]
+pub(super) struct Rendered<T>(Value, PhantomData<fn() -> T>);
 
-    /// Wraps a rendered object.
-    fn new(object: Value) -> Self;
+impl<T: ApiObject> PartialSchema for Rendered<T> {
+    fn schema() -> RefOr<Schema> {
+        let noun = T::TYPE.name.replace('_', " ").replace("approval", "approval request");
+        ObjectBuilder::new().description(Some(format!("The {noun}."))).into()
+    }
 }
 
-/// Declares the response types. Each has the name of the OpenAPI schema that is generated from its
-/// [`ObjectType`].
-macro_rules! object_responses {
-    ($($(#[$doc:meta])* $name:ident = $object:ident,)*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Debug, Serialize, ToSchema)]
-        #[schema(value_type = Object)]
-        pub(super) struct $name(pub(super) Value);
-
-        impl ObjectResponse for $name {
-            const TYPE: &'static ObjectType = &projections::$object;
-
-            fn new(object: Value) -> Self {
-                Self(object)
-            }
-        }
-    )*};
-}
-
-object_responses! {
-    /// The client.
-    Client = CLIENT,
-    /// The account.
-    Account = ACCOUNT,
-    /// The wallet.
-    Wallet = WALLET,
-    /// The address.
-    Address = ADDRESS,
-    /// The transaction.
-    Transaction = TRANSACTION,
-    /// The book transfer.
-    BookTransfer = BOOK_TRANSFER,
-    /// The approval request.
-    Approval = APPROVAL,
-}
-
-/// Returns the fields under [`UNVERIFIED`], each with its public name.
-pub(crate) fn unverified_fields(
-    object: &ObjectType,
-) -> impl Iterator<Item = (&'static str, &'static ComputedField)> + use<> {
-    added_to(object.projection).iter().map(|field| {
-        let name = match field.column.name {
-            "confirmations_so_far" => "confirmations",
-            "confirmations_needed" => "required_confirmations",
-            "lapsed_voters" => "lapsed_voter_ids",
-            name => name,
-        };
-        (name, field)
-    })
+impl<T: ApiObject> ToSchema for Rendered<T> {
+    fn name() -> Cow<'static, str> {
+        T::NAME.into()
+    }
 }
 
 /// Adds [`UNVERIFIED`] to an object whose type has such fields. They come from `current`, and are
@@ -89,12 +47,10 @@ pub(crate) fn with_unverified(
     mut fields: Map<String, Value>,
     current: Option<&Row>,
 ) -> Map<String, Value> {
-    if unverified_fields(object).next().is_some() {
+    if !object.unverified.is_empty() {
         let values = current.map(|row| {
-            let values = unverified_fields(object);
-            values
-                .map(|(name, field)| (name, row.get(field.column.name).clone()))
-                .collect::<Value>()
+            let values = object.unverified.iter();
+            values.map(|field| (field.name, row.get(field.column).clone())).collect::<Value>()
         });
         fields.insert(UNVERIFIED.to_owned(), values.into());
     }
@@ -102,7 +58,7 @@ pub(crate) fn with_unverified(
 }
 
 impl Application {
-    /// Converts rows that have their computed fields to JSON: to objects, if the projection has an
+    /// Converts rows that have their live columns to JSON: to objects, if the projection has an
     /// [`ObjectType`].
     pub(crate) fn to_json(&self, projection: &Projection, rows: Vec<Row>) -> Vec<Value> {
         let Some(object) = ObjectType::for_projection(projection) else {
@@ -118,16 +74,21 @@ impl Application {
         self.to_json(projection, vec![row]).pop().unwrap_or_default()
     }
 
+    /// Converts a row to the response of an operation.
+    pub(super) fn rendered<T: ApiObject>(&self, row: Row) -> Rendered<T> {
+        Rendered(self.row_to_json(T::TYPE.projection, row), PhantomData)
+    }
+
     /// Returns the current state of the object that the caller's request has just created or
     /// changed.
-    pub(super) async fn written<T: ObjectResponse>(
+    pub(super) async fn written<T: ApiObject>(
         &self,
         caller: &Caller,
         id: impl Display,
-    ) -> Result<T, ApiError> {
+    ) -> Result<Rendered<T>, ApiError> {
         let filter = Filter::equals(T::TYPE.id_column(), &id);
         let row = self.written_row(caller, T::TYPE, &filter, &id.to_string()).await?;
-        Ok(T::new(self.row_to_json(T::TYPE.projection, row)))
+        Ok(self.rendered(row))
     }
 
     /// Like [`Self::written`], but returns the row that `filter` selects. `name` identifies it in

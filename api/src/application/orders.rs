@@ -18,7 +18,9 @@ use strongroom_domain::{
     reasons,
     transfer::{Blocked, Refused, TransferEvent},
 };
-use strongroom_projections::{ACCOUNTS, Filter, PAGE_LIMIT, Page, Projection, TRANSFERS};
+use strongroom_projections::{
+    ACCOUNTS, AccountRow, ColumnType, Filter, PAGE_LIMIT, Page, TransferRow, TypedColumn, TypedRow,
+};
 use strongroom_store::Position;
 use tokio::time::Instant;
 
@@ -210,13 +212,12 @@ impl Application {
             return Ok(account);
         }
         let asset = order.request.asset;
-        let mut filter = Filter::equals("client", order.client);
-        filter.cells.push(("asset", asset.to_string().into()));
+        let filter = AccountRow::client.equals(order.client).and(AccountRow::asset, asset);
         let page = Page::oldest(PAGE_LIMIT);
         let (rows, _) = self.read(move |view| view.page(&ACCOUNTS, &filter, page)).await?;
         let mut accounts: Vec<AccountId> = Vec::new();
         for row in rows {
-            accounts.push(self.stop_if_corrupt(row.read("account"))?);
+            accounts.push(self.stop_if_corrupt(row.cell(AccountRow::account))?);
         }
         // An account that contains a held deposit pays only if the order names it.
         self.bus().read(|state| {
@@ -240,9 +241,10 @@ impl Application {
         order: &WithdrawalOrder,
     ) -> Result<Option<OriginalWithdrawal>, ApiError> {
         let request = &order.request;
-        let mut filter = Filter::equals("external_id", request.external_id.as_str());
-        filter.cells.push(("client", order.client.to_string().into()));
-        let found = self.order_entry(&TRANSFERS, filter, request.order_date).await?;
+        let filter = TransferRow::external_id
+            .equals(request.external_id.clone())
+            .and(TransferRow::client, order.client);
+        let found = self.order_entry(TransferRow::order_date, filter, request.order_date).await?;
         let Some((entry, is_same_date)) = found else { return Ok(None) };
         let (intent, is_same_request) =
             if let Command::RequestTransfer { intent, .. } = &entry.command {
@@ -297,16 +299,18 @@ impl Application {
     /// A compromised server can log an external ID again after a week, or first under another date.
     /// Such a decoy must never stand in for the order, because its refusal would cause a refund.
     /// Without a date, only an external ID that the log has once identifies an order.
-    pub(super) async fn order_entry(
+    pub(super) async fn order_entry<R: TypedRow, D: ColumnType<Stored: Into<Option<Date>>>>(
         &self,
-        projection: &'static Projection,
+        date_column: TypedColumn<R, D>,
         filter: Filter,
         date: Option<Date>,
     ) -> Result<Option<(RecordedEntry, bool)>, ApiError> {
         let page = Page::oldest(PAGE_LIMIT);
-        let (rows, _) = self.read(move |view| view.page(projection, &filter, page)).await?;
+        let (rows, _) = self.read(move |view| view.page(R::PROJECTION, &filter, page)).await?;
         let own = rows.iter().find(|row| {
-            date.map_or(rows.len() == 1, |date| row.text("order_date") == date.to_string())
+            date.map_or(rows.len() == 1, |date| {
+                row.cell(date_column).is_ok_and(|logged| logged.into() == Some(date))
+            })
         });
         let Some(row) = own.or(rows.first()) else { return Ok(None) };
         Ok(Some((self.entry_at(Some(row.position())).await?, own.is_some())))

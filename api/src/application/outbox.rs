@@ -15,7 +15,7 @@ use strongroom_commands::{
     },
 };
 use strongroom_domain::{Reason, State, Timestamp, Tokens, governance::Role};
-use strongroom_projections::{ObjectEvent, Projections};
+use strongroom_projections::{ObjectEvent, PostingRow, Projections};
 use strongroom_service::state::{ServerState, StateError};
 use strongroom_webhooks::{
     AllowedOrigin, Endpoint, ManagedEndpoint, NewMessage, OutboxError, Queue, Webhooks, reasons,
@@ -88,14 +88,15 @@ pub(super) async fn delete_stored(state: &ServerState, id: &str) -> Result<(), S
 /// Creates the message for an event. An account's postings share a lane, so they arrive in order.
 pub(super) fn message(event: &ObjectEvent, tokens: &Tokens) -> NewMessage {
     let is_posting = event.object.name == strongroom_projections::POSTING.name;
-    let lane = if is_posting { event.after.text("account") } else { event.event.text("object_id") };
+    let account = event.after.cell(PostingRow::account).ok().filter(|_| is_posting);
+    let lane = account.map_or(event.event.object_id, |account| account.0);
     let view = Event::new(event, tokens);
     NewMessage {
         body: views::json(&view).to_string(),
         id: view.id,
         kind: view.kind,
-        position: event.event.position(),
-        lane: lane.to_owned(),
+        position: event.event.position,
+        lane: lane.to_string(),
     }
 }
 

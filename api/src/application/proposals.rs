@@ -12,11 +12,12 @@ use strongroom_domain::{
     proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
+use strongroom_projections::objects;
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects, operation::post,
-    read_json,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects::Rendered,
+    operation::post, read_json,
 };
 
 /// The maximum size of a policy: half of a log entry, because the entry contains both the command
@@ -80,7 +81,10 @@ fn permission_name(body: &[u8]) -> Result<String, ApiError> {
 }
 
 impl Application {
-    async fn open_proposal(self, call: Call<OpenProposal>) -> Result<objects::Approval, ApiError> {
+    async fn open_proposal(
+        self,
+        call: Call<OpenProposal>,
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let OpenProposal { subject, expires_in_s } = call.request;
         let subject = self.complete(subject).await?;
         let proposal = self.propose(&call.caller, call.idempotency, subject, expires_in_s).await?;

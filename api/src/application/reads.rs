@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 use strongroom_domain::{AccountId, ClientId, Timestamp, TransferId};
 use strongroom_projections::{
-    DateRange, ENTRIES, Filter, IntradayHistory, Kind, Page, PeriodSummary, Projection, QueryError,
-    Row, RowPage, TRANSFERS, ValuationBasis, View,
+    DateRange, ENTRIES, EntryRow, Filter, IntradayHistory, Kind, Page, PeriodSummary, Projection,
+    QueryError, Row, RowPage, TRANSFERS, ValuationBasis, View,
 };
 
 use super::{
     ApiError, Application, Caller, Operation, ReasonPresenter,
-    details::{Detail, PARENT, added_to, key_column, public_name},
+    details::{Detail, key_column, public_name},
+    live_columns::LiveContext,
     operation::get,
     presenter::reason_columns,
     views,
@@ -97,7 +98,7 @@ impl Application {
         row.ok_or(ApiError::NotFound { what: public_name(projection), id })
     }
 
-    /// Reads the row that `filter` identifies through an index, with its computed fields.
+    /// Reads the row that `filter` identifies through an index, with its live columns.
     pub(super) async fn applied_row(
         &self,
         caller: &Caller,
@@ -145,17 +146,14 @@ impl Application {
         details: &'static [Detail],
         row: Row,
     ) -> Result<Value, QueryError> {
-        let mut parent = Value::Object(row.0.clone());
-        let mut matching =
-            |detail_projection: &'static Projection, column: &str, values: &[String]| {
-                let mut rows = view.matching(detail_projection, column, values)?;
-                for detail_row in &mut rows {
-                    detail_row.set(PARENT, parent.take());
-                    self.add_fields(presenter, detail_projection, detail_row)?;
-                    parent = detail_row.0.remove(PARENT).unwrap_or_default();
-                }
-                Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
-            };
+        let context = LiveContext { application: self, presenter, parent: Some(&row) };
+        let matching = |detail_projection: &'static Projection, column: &str, values: &[String]| {
+            let mut rows = view.matching(detail_projection, column, values)?;
+            for detail_row in &mut rows {
+                complete_row(context, detail_projection, detail_row)?;
+            }
+            Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
+        };
         let value_in = |column: &str| [row.text(column).to_owned()];
         let mut item = Map::new();
         for detail in details {
@@ -172,10 +170,11 @@ impl Application {
                     let mut rows = matching(detail_projection, column, &value_in(column))?;
                     (column, rows.next().unwrap_or_default())
                 }
-                Detail::Entries(streams) => {
-                    (ENTRIES.name, matching(&ENTRIES, "stream", &streams(&row))?.collect())
-                }
-                Detail::Added(added) => (added.column.name, (added.read)(self, presenter, &row)?),
+                Detail::Entries(streams) => (
+                    ENTRIES.name,
+                    matching(&ENTRIES, EntryRow::stream.name, &streams(&row)?)?.collect(),
+                ),
+                Detail::Added(added) => (added.column.name, (added.read)(self, &row)?),
             };
             item.insert(name.to_owned(), value);
         }
@@ -183,29 +182,14 @@ impl Application {
         Ok(Value::Object(item))
     }
 
-    /// Renders a row's reasons and adds its computed fields, also in the rows that it contains.
+    /// Renders a row's reasons and adds its live columns, also in the rows that it contains.
     pub(super) fn add_fields(
         &self,
         presenter: &ReasonPresenter,
         projection: &'static Projection,
         row: &mut Row,
     ) -> Result<(), QueryError> {
-        presenter.render_row(projection, row);
-        for column in projection.columns {
-            let Kind::Rows(inner_projection) = column.kind else { continue };
-            let Some(Value::Array(rows)) = row.0.get_mut(column.name) else { continue };
-            for value in rows {
-                let Value::Object(fields) = value.take() else { continue };
-                let mut inner = Row(fields);
-                self.add_fields(presenter, inner_projection, &mut inner)?;
-                *value = Value::Object(inner.0);
-            }
-        }
-        for added in added_to(projection) {
-            let value = (added.read)(self, presenter, row)?;
-            row.set(added.column.name, value);
-        }
-        Ok(())
+        complete_row(LiveContext { application: self, presenter, parent: None }, projection, row)
     }
 
     /// Reads a transfer, if the caller may see it.
@@ -271,4 +255,23 @@ impl Application {
     pub(super) fn client_of(&self, account: AccountId) -> Option<ClientId> {
         self.bus().read(|state| Some(state.accounts.get(&account)?.active().ok()?.client))
     }
+}
+
+fn complete_row(
+    context: LiveContext<'_>,
+    projection: &'static Projection,
+    row: &mut Row,
+) -> Result<(), QueryError> {
+    context.presenter.render_row(projection, row);
+    for column in projection.columns {
+        let Kind::Rows(inner_projection) = column.kind else { continue };
+        let Some(Value::Array(rows)) = row.0.get_mut(column.name) else { continue };
+        for value in rows {
+            let Value::Object(fields) = value.take() else { continue };
+            let mut inner = Row(fields);
+            complete_row(context, inner_projection, &mut inner)?;
+            *value = Value::Object(inner.0);
+        }
+    }
+    Ok(context.add_to(projection, row)?)
 }

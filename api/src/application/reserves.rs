@@ -14,7 +14,9 @@ use strongroom_domain::{
     governance::Role,
     reserves::{self, Remark, Total},
 };
-use strongroom_projections::{Filter, Page, RESERVE_REMARKS, RESERVES, Row};
+use strongroom_projections::{
+    Filter, Page, RESERVE_REMARKS, RESERVES, ReserveRemarkRow, ReservesRow, ReservesState, Row,
+};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
@@ -114,13 +116,12 @@ impl Application {
     ) -> Result<ReservesProof, ApiError> {
         let client: ClientId = call.id()?;
         self.require_known_client(&call.caller, client)?;
-        let mut sealed = Filter::equals("state", "sealed");
-        sealed.cells.extend(call.request.epoch.map(|epoch| ("epoch", epoch.into())));
+        let sealed = sealed_proofs(call.request.epoch);
         let (rows, _) =
             self.read(move |view| view.page(&RESERVES, &sealed, Page::newest(1))).await?;
         let row =
             rows.first().ok_or_else(|| ApiError::Missing(reasons::reserves_proof_not_sealed()))?;
-        let epoch: u32 = self.stop_if_corrupt(row.read("epoch"))?;
+        let epoch: u32 = self.stop_if_corrupt(row.cell(ReservesRow::epoch))?;
         let directory = self.custody()?.reserves_directory.join(epoch.to_string());
         // An export writes the receipt last.
         let receipt = read_exported(directory.join("public/epoch.receipt")).await?;
@@ -159,12 +160,11 @@ impl Application {
         epoch: Option<u32>,
     ) -> Result<Option<PublishedProof>, ApiError> {
         let Ok(custody) = self.custody() else { return Ok(None) };
-        let mut sealed = Filter::equals("state", "sealed");
-        sealed.cells.extend(epoch.map(|epoch| ("epoch", epoch.into())));
+        let sealed = sealed_proofs(epoch);
         let newest = Page::newest(MAX_UNEXPORTED);
         let (rows, _) = self.read(move |view| view.page(&RESERVES, &sealed, newest)).await?;
         for row in rows {
-            let epoch: u32 = self.stop_if_corrupt(row.read("epoch"))?;
+            let epoch: u32 = self.stop_if_corrupt(row.cell(ReservesRow::epoch))?;
             let public = custody.reserves_directory.join(epoch.to_string()).join("public");
             if is_exported(public.join("epoch.receipt")).await {
                 // Only an export with open totals has this file.
@@ -185,7 +185,9 @@ impl Application {
     ) -> Result<PublishedProof, ApiError> {
         // With hidden totals, the first event holds their commitments, and the seal that follows it
         // isn't disclosed.
-        let sealed_at = self.stop_if_corrupt(proof.read("closed_entry"))?;
+        let unsealed = || ApiError::Missing(reasons::reserves_proof_not_sealed());
+        let sealed_at =
+            self.stop_if_corrupt(proof.cell(ReservesRow::closed_entry))?.ok_or_else(unsealed)?;
         let mut receipts = self.receipt(sealed_at, Some(1)).await?;
         let mut decimals = BTreeMap::new();
         // A remark is free text, which could quote the hidden totals.
@@ -193,7 +195,8 @@ impl Application {
             for position in self.witnessed_remarks(epoch).await? {
                 receipts += &self.receipt(position, Some(1)).await?;
             }
-            let totals: BTreeMap<Asset, Total> = self.stop_if_corrupt(proof.read("totals"))?;
+            let totals: BTreeMap<Asset, Total> =
+                self.stop_if_corrupt(proof.cell(ReservesRow::totals))?.ok_or_else(unsealed)?;
             let tokens = self.bus().read(State::tokens);
             let known = |asset| Some((asset, tokens.decimals(asset)?));
             decimals.extend(totals.into_keys().filter_map(known));
@@ -206,9 +209,9 @@ impl Application {
     async fn witnessed_remarks(&self, epoch: u32) -> Result<Vec<u64>, ApiError> {
         let witnessed = self.checkpoint()?.head.size;
         let mut positions = Vec::new();
-        for remark in ["disputed", "confirmed"] {
-            let mut filter = Filter::equals("remark", remark);
-            filter.cells.push(("epoch", epoch.into()));
+        for remark in [Remark::Disputed, Remark::Confirmed] {
+            let filter =
+                ReserveRemarkRow::remark.equals(remark).and(ReserveRemarkRow::epoch, epoch);
             let newest = Page::newest(MAX_PUBLISHED_REMARKS);
             let (rows, _) =
                 self.read(move |view| view.page(&RESERVE_REMARKS, &filter, newest)).await?;
@@ -261,6 +264,12 @@ struct RemarkReserves {
     remark: Remark,
     /// An explanation, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     reason: String,
+}
+
+/// Selects the sealed proofs, or only that of `epoch`.
+fn sealed_proofs(epoch: Option<u32>) -> Filter {
+    let sealed = ReservesRow::state.equals(ReservesState::Sealed);
+    if let Some(epoch) = epoch { sealed.and(ReservesRow::epoch, epoch) } else { sealed }
 }
 
 impl Application {

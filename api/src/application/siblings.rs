@@ -12,11 +12,12 @@ use strongroom_domain::{
     reasons,
     wallet::{ActiveWallet, AddressDerived},
 };
-use strongroom_projections::{ACCOUNTS, ADDRESSES, Filter, Page};
+use strongroom_projections::{ACCOUNTS, AccountRow, Page, objects};
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects, operation::post,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects::Rendered,
+    operation::post,
 };
 
 /// How many of a client's accounts are searched for an unrestricted one, before another is opened.
@@ -64,7 +65,10 @@ struct PlannedMirror {
 }
 
 impl Application {
-    async fn mirror_address(self, call: Call<MirrorAddress>) -> Result<objects::Address, ApiError> {
+    async fn mirror_address(
+        self,
+        call: Call<MirrorAddress>,
+    ) -> Result<Rendered<objects::Address>, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.require_node_of(wallet)?;
@@ -76,7 +80,7 @@ impl Application {
         }
         let address = self.derive_mirrored(&caller, idempotency, requested).await?;
         let row = self.written_address(&caller, wallet, &address).await?;
-        Ok(objects::Address(self.row_to_json(&ADDRESSES, row)))
+        Ok(self.rendered(row))
     }
 
     async fn derive_mirrored(
@@ -108,12 +112,11 @@ impl Application {
         if self.client_of(derived).is_some() {
             return Ok(derived);
         }
-        let mut filter = Filter::equals("client", client);
-        filter.cells.push(("asset", asset.to_string().into()));
+        let filter = AccountRow::client.equals(client).and(AccountRow::asset, asset);
         let page = Page::oldest(MAX_ACCOUNTS_SEARCHED);
         let (rows, _) = self.read(move |view| view.page(&ACCOUNTS, &filter, page)).await?;
         let existing = self.bus().read(|state| {
-            let mut ids = rows.iter().filter_map(|row| row.read("account").ok());
+            let mut ids = rows.iter().filter_map(|row| row.cell(AccountRow::account).ok());
             ids.find(|id| account(state, *id).is_some_and(|account| account.only_to.is_none()))
         });
         if let Some(account) = existing {

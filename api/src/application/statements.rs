@@ -3,7 +3,9 @@
 
 use serde::Serialize;
 use serde_json::Value;
-use strongroom_projections::{ACCOUNTS, POSTINGS, Page, Row, StatementScope};
+use strongroom_projections::{
+    ACCOUNTS, AccountRow, POSTINGS, Page, PostingRow, Row, StatementScope,
+};
 use utoipa::ToSchema;
 
 use super::{ApiError, Application, Caller, LIST_OBJECT, ListCursor, views};
@@ -63,13 +65,13 @@ impl Application {
         }
         let account = self.row(caller, &ACCOUNTS, scope.account).await?;
         let statement = self.read(move |view| view.statement(scope, page)).await?;
-        let asset = self.stop_if_corrupt(account.read("asset"))?;
+        let asset = self.stop_if_corrupt(account.cell(AccountRow::asset))?;
         let decimals = self.bus().read(|state| state.tokens().decimals(asset));
         Ok(AccountStatement {
             object: LIST_OBJECT.to_owned(),
             account_id: scope.account.to_string(),
-            asset: account.text("asset").to_owned(),
-            kind: account.text("kind").to_owned(),
+            asset: asset.to_string(),
+            kind: account.cell(AccountRow::kind)?.name().to_owned(),
             from: scope.from.map(String::from),
             to: scope.to.map(String::from),
             opening: statement.opening.to_string(),
@@ -91,7 +93,7 @@ impl Application {
         id: uuid::Uuid,
     ) -> Result<String, ApiError> {
         let posting = self.row(caller, &POSTINGS, id).await?;
-        let number = self.stop_if_corrupt(posting.read("number"))?;
+        let number = self.stop_if_corrupt(posting.cell(PostingRow::number))?;
         self.receipt(posting.position(), Some(number)).await
     }
 }

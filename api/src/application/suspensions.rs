@@ -10,7 +10,7 @@ use strongroom_domain::{
     governance::{Role, UserSuspended},
     proposal::{Proposal, Subject},
 };
-use strongroom_projections::Row;
+use strongroom_projections::{ProposalRow, Row};
 use uuid::Uuid;
 
 use super::{
@@ -78,7 +78,7 @@ impl Application {
         if caller.suspended_roles.is_none() {
             return Ok(());
         }
-        let subject = proposal.read::<Subject>("subject").ok();
+        let subject = proposal.cell(ProposalRow::subject).ok();
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
             match &subject {

@@ -21,12 +21,14 @@ use strongroom_domain::{
     transfer::{Blocked, Refused, TransferEvent},
     wallet::OutPoint,
 };
-use strongroom_projections::{Row, TRANSFERS};
+use strongroom_projections::{
+    Row, TRANSFERS, TransferBasis, TransferRow, TransferState, cells, objects,
+};
 use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, Operation, calls,
-    objects,
+    objects::Rendered,
     operation::{post, post_without_body},
     orders::{OriginalWithdrawal, WithdrawalOrder, read_amount, refusal_in},
     parse_response, views,
@@ -246,9 +248,11 @@ impl Application {
         for (_, event) in events {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
                 // Rendered like the column that the transfer would have.
-                let mut row = Row::from_json(&json!({ "decision": requested.decision }));
+                let mut row = Row::from(cells!(TransferRow {
+                    decision: TransferBasis::Policy(requested.decision)
+                }));
                 presenter.render_row(&TRANSFERS, &mut row);
-                preview.decision = row.0.remove("decision");
+                preview.decision = row.0.remove(TransferRow::decision.name);
             } else if let Event::Transfer(
                 TransferEvent::Refused(Refused { code, reason })
                 | TransferEvent::Blocked(Blocked { code, reason, .. }),
@@ -337,7 +341,7 @@ impl Application {
     async fn request_transfer(
         self,
         call: Call<RequestTransaction>,
-    ) -> Result<objects::Transaction, ApiError> {
+    ) -> Result<Rendered<objects::Transaction>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let order = self.withdrawal_order(&caller, request)?;
         let mut is_counted = false;
@@ -413,11 +417,11 @@ impl Application {
     }
 
     /// Cancels a transfer, which is possible only before its first attempt.
-    async fn cancel_transfer(self, call: Call) -> Result<objects::Transaction, ApiError> {
+    async fn cancel_transfer(self, call: Call) -> Result<Rendered<objects::Transaction>, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, idempotency, .. } = call;
         let row = self.transfer(&caller, id).await?;
-        let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
+        let initiator: Option<UserId> = self.stop_if_corrupt(row.cell(TransferRow::initiator))?;
         let initiator = initiator.ok_or_else(|| {
             Refusal::new(ErrorCode::NotTheInitiator, reasons::cancel_of_internal_transfer())
         })?;
@@ -428,15 +432,13 @@ impl Application {
             )
             .into());
         }
-        let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
+        let state = self.stop_if_corrupt(row.cell(TransferRow::state))?;
+        let proposal = self.stop_if_corrupt(row.cell(TransferRow::proposal))?;
         let proposal = proposal.ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::TransferState,
-                reasons::cancel_in_wrong_state(row.text("state")),
-            )
+            Refusal::new(ErrorCode::TransferState, reasons::cancel_in_wrong_state(state.name()))
         })?;
         let user = caller.user;
-        let command = if row.text("state") == "pending_approval" {
+        let command = if state == TransferState::PendingApproval {
             Command::CancelProposal { proposal, user }
         } else {
             Command::CancelTransfer { transfer: id, user }
@@ -450,7 +452,7 @@ impl Application {
     async fn sign_transfer(
         self,
         call: Call<SignTransaction>,
-    ) -> Result<objects::Transaction, ApiError> {
+    ) -> Result<Rendered<objects::Transaction>, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, id).await?;
@@ -591,10 +593,13 @@ struct SpeedUp {
 }
 
 impl Application {
-    async fn speed_up(self, call: Call<SpeedUp>) -> Result<objects::Transaction, ApiError> {
+    async fn speed_up(
+        self,
+        call: Call<SpeedUp>,
+    ) -> Result<Rendered<objects::Transaction>, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
-        let asset: Asset = self.transfer(&caller, transfer).await?.read("asset")?;
+        let asset: Asset = self.transfer(&caller, transfer).await?.cell(TransferRow::asset)?;
         let native = asset.network().native_asset();
         let max_fee = (request.max_fee, request.max_fee_decimal.as_deref());
         let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
@@ -631,7 +636,7 @@ impl Application {
     async fn propose_recovery_action(
         self,
         call: Call<ProposeRecoveryAction>,
-    ) -> Result<objects::Approval, ApiError> {
+    ) -> Result<Rendered<objects::Approval>, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Asset,
     governance::{Cosignatures, ServiceAccount, User},
-    reason::ReasonRenderer,
 };
 use strongroom_projections::Balance;
 use strongroom_rpc::Liquidity;
@@ -20,31 +19,7 @@ use crate::caller::{Caller, Credential};
 /// A value in the log's own JSON format.
 pub type Json = serde_json::Value;
 
-/// Why something was refused, has failed or is waiting.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Reason {
-    /// A stable identifier that programs can match on. New versions can add codes.
-    #[schema(example = "interrupted_by_missing_signers")]
-    pub code: String,
-    /// The values that the message refers to. Durations are in seconds. An amount has `asset`,
-    /// `amount` in base units, and `amount_decimal`. A cause has its own `code` and `params`.
-    #[schema(value_type = Object)]
-    pub params: serde_json::Map<String, Json>,
-    /// The explanation for humans. Its wording can change, so don't parse it.
-    #[schema(example = "too few signers are available for the wallet's key: 1 of the required 2")]
-    pub message: String,
-}
-
-impl Reason {
-    pub(crate) fn new(renderer: &ReasonRenderer<'_>, reason: &strongroom_domain::Reason) -> Self {
-        Self {
-            code: reason.code().to_owned(),
-            params: renderer.json_params(reason),
-            message: renderer.message(reason),
-        }
-    }
-}
+pub use strongroom_api_types::RenderedReason as Reason;
 
 /// Declares responses. `from` adds a conversion, whose fields have their source after `=`.
 macro_rules! views {

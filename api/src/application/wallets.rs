@@ -19,7 +19,9 @@ use strongroom_domain::{
     transfer::{InternalRequested, InternalTransfer},
     wallet::{AddressDerived, PlannedWallet, Tier},
 };
-use strongroom_projections::{ADDRESS, ADDRESSES, Filter, Page, Row, Sides, WALLETS};
+use strongroom_projections::{
+    ADDRESS, ADDRESSES, AddressRow, HoldingRow, Page, Row, Sides, WALLETS, WalletRow, objects,
+};
 use strongroom_rpc::Liquidity;
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -27,7 +29,7 @@ use uuid::Uuid;
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     freezes::StatedReason,
-    objects,
+    objects::Rendered,
     operation::{get, post},
     views,
 };
@@ -127,7 +129,10 @@ struct OpenAccount {
 }
 
 impl Application {
-    async fn open_account(self, call: Call<OpenAccount>) -> Result<objects::Account, ApiError> {
+    async fn open_account(
+        self,
+        call: Call<OpenAccount>,
+    ) -> Result<Rendered<objects::Account>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         // A caller that is limited to some clients can't add another one.
         Self::require_client(&caller, request.client_id, || {
@@ -199,11 +204,11 @@ impl Application {
         caller: &Caller,
         wallet: WalletId,
     ) -> Result<WalletBalanceList, ApiError> {
-        let holdings = self.row(caller, &WALLETS, wallet).await?.rows("holdings");
+        let holdings = self.row(caller, &WALLETS, wallet).await?.cell(WalletRow::holdings)?;
         let tokens = self.bus().read(State::tokens);
         let balance = |holding: &Row| {
-            let asset = holding.read("asset")?;
-            let custody: Sides = holding.read("custody")?;
+            let asset = holding.cell(HoldingRow::asset)?;
+            let custody = Sides::from(holding.cell(HoldingRow::custody)?);
             let amount = custody.debits.saturating_sub(custody.credits);
             let amount_decimal = tokens.decimals(asset).map(|places| amount.with_decimals(places));
             let wallet_id = wallet.0;
@@ -264,7 +269,10 @@ enum AddressOwner {
 }
 
 impl Application {
-    async fn create_wallet(self, call: Call<CreateWallet>) -> Result<objects::Wallet, ApiError> {
+    async fn create_wallet(
+        self,
+        call: Call<CreateWallet>,
+    ) -> Result<Rendered<objects::Wallet>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let CreateWallet { network, key_id, participants, threshold, tier, label } = request;
         let tier = tier.unwrap_or(Tier::Hot);
@@ -324,7 +332,10 @@ impl Application {
     /// account keeps its address and gets a new invoice. On account-based networks such as
     /// Ethereum, a wallet without an MPC key has a single address, which belongs to one client's
     /// account.
-    async fn derive_address(self, call: Call<DeriveAddress>) -> Result<objects::Address, ApiError> {
+    async fn derive_address(
+        self,
+        call: Call<DeriveAddress>,
+    ) -> Result<Rendered<objects::Address>, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let owner = match (request.client_id, request.account_id) {
@@ -358,7 +369,7 @@ impl Application {
         if let Some((network, amount)) = network.zip(amount) {
             self.add_invoice(wallet, network, amount, &address, &mut row).await?;
         }
-        Ok(objects::Address(self.row_to_json(&ADDRESSES, row)))
+        Ok(self.rendered(row))
     }
 
     /// Reads the address that the caller's request has just derived.
@@ -374,8 +385,10 @@ impl Application {
         });
         let path =
             path.ok_or_else(|| ApiError::NotFound { what: "address", id: address.to_string() })?;
-        let mut filter = Filter::equals("wallet", wallet);
-        filter.cells.extend([("branch", json!(path.branch)), ("number", path.index.into())]);
+        let filter = AddressRow::wallet
+            .equals(wallet)
+            .and(AddressRow::branch, path.branch)
+            .and(AddressRow::number, path.index);
         self.written_row(caller, &ADDRESS, &filter, address.as_str()).await
     }
 
@@ -505,8 +518,8 @@ impl Application {
         let invoice = node.request_payment(to, amount).await;
         let invoice = invoice.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         if let Some(invoice) = invoice {
-            row.set("invoice", invoice.text);
-            row.set("invoice_expires_at", invoice.expires_at.to_string());
+            row.put(AddressRow::invoice, Some(invoice.text));
+            row.put(AddressRow::invoice_expires_at, Some(invoice.expires_at));
         }
         Ok(())
     }
@@ -517,12 +530,11 @@ impl Application {
         wallet: WalletId,
         account: AccountId,
     ) -> Result<Option<AddressPath>, ApiError> {
-        let mut filter = Filter::equals("account", account);
-        filter.cells.push(("wallet", wallet.to_string().into()));
+        let filter = AddressRow::account.equals(account).and(AddressRow::wallet, wallet);
         let page = self.read(move |view| view.page(&ADDRESSES, &filter, Page::newest(1)));
         let (rows, _) = page.await?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let address: Address = self.stop_if_corrupt(row.read("address"))?;
+        let address: Address = self.stop_if_corrupt(row.cell(AddressRow::address))?;
         Ok(self.bus().read(|state| {
             let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
             Some(active_wallet.addresses.get(&address)?.path)

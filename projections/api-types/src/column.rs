@@ -1,6 +1,6 @@
 //! Projection columns and their types.
 
-use crate::Projection;
+use crate::{ColumnType, Projection};
 use serde_json::Value;
 use strongroom_domain::ClientId;
 
@@ -90,10 +90,10 @@ pub enum Kind {
 }
 
 impl Column {
-    const fn new(kind: Kind, name: &'static str, description: &'static str) -> Self {
+    pub(crate) const fn unnamed(kind: Kind) -> Self {
         Self {
-            name,
-            description,
+            name: "",
+            description: "",
             kind,
             example: "",
             filterable: false,
@@ -106,8 +106,9 @@ impl Column {
         }
     }
 
-    pub(crate) const fn unnamed(kind: Kind) -> Self {
-        Self::new(kind, "", "")
+    /// Describes a field or a query parameter that belongs to no row.
+    pub const fn new<T: ColumnType>(name: &'static str, description: &'static str) -> Self {
+        Self { name, description, ..T::COLUMN }
     }
 
     /// Sets the example for the API documentation.
@@ -120,111 +121,6 @@ impl Column {
     #[must_use]
     pub const fn among(self, values: &'static [&'static str]) -> Self {
         Self { kind: Kind::OneOf(values), ..self }
-    }
-
-    /// Declares a UUID column.
-    pub const fn id(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Id, name, description)
-    }
-
-    /// Declares a column that holds a list of UUIDs.
-    pub const fn ids(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Ids, name, description)
-    }
-
-    /// Declares a string column. `example` appears in the API documentation.
-    pub const fn text(
-        name: &'static str,
-        example: &'static str,
-        description: &'static str,
-    ) -> Self {
-        Self { example, ..Self::new(Kind::Text, name, description) }
-    }
-
-    /// Declares a string column that holds an asset, such as `litecoin-regtest/ltc`.
-    pub const fn asset(name: &'static str, description: &'static str) -> Self {
-        Self::text(name, "litecoin-regtest/ltc", description)
-    }
-
-    /// Declares a string column that holds a blockchain address.
-    pub const fn address(name: &'static str, description: &'static str) -> Self {
-        Self::text(name, "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", description)
-    }
-
-    /// Declares a string column that holds a hash, or a key of the same length, in hex.
-    pub const fn hash(name: &'static str, description: &'static str) -> Self {
-        let example = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
-        Self::text(name, example, description)
-    }
-
-    /// Declares a column that holds an amount in base units.
-    pub const fn amount(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Amount, name, description)
-    }
-
-    /// Declares a timestamp column.
-    pub const fn time(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Time, name, description)
-    }
-
-    /// Declares a column of 64-bit integers. Amounts don't fit, so use [`Self::amount`] for them.
-    pub const fn integer(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Integer, name, description)
-    }
-
-    /// Declares a boolean column.
-    pub const fn boolean(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Boolean, name, description)
-    }
-
-    /// Declares a string column that accepts only `values`.
-    pub const fn one_of(
-        name: &'static str,
-        values: &'static [&'static str],
-        description: &'static str,
-    ) -> Self {
-        Self::new(Kind::OneOf(values), name, description)
-    }
-
-    /// Declares a column that holds a stored reason. See [`Kind::Reason`].
-    pub const fn reason(name: &'static str, description: &'static str) -> Self {
-        Self::new(Kind::Reason, name, description).with_reasons_at(&[])
-    }
-
-    /// Declares a column of arbitrary JSON. `example` must be JSON too.
-    pub const fn json(
-        name: &'static str,
-        example: &'static str,
-        description: &'static str,
-    ) -> Self {
-        Self { example, ..Self::new(Kind::Json, name, description) }
-    }
-
-    /// Declares a column that holds a JSON object with `fields`.
-    pub const fn object(
-        name: &'static str,
-        fields: &'static [Self],
-        description: &'static str,
-    ) -> Self {
-        Self::new(Kind::Object(fields), name, description)
-    }
-
-    /// Declares a column that holds a list of JSON objects with `fields`.
-    pub const fn objects(
-        name: &'static str,
-        fields: &'static [Self],
-        description: &'static str,
-    ) -> Self {
-        Self::new(Kind::Objects(fields), name, description)
-    }
-
-    /// Declares a column that embeds the child rows in `projection`. See [`Kind::Rows`].
-    pub const fn rows(
-        name: &'static str,
-        projection: &'static Projection,
-        description: &'static str,
-    ) -> Self {
-        Self::new(Kind::Rows(projection), name, description)
     }
 
     /// Indexes the column, so that callers can filter by it.

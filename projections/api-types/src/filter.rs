@@ -1,5 +1,6 @@
 //! The selection and order of rows.
 
+use crate::{ColumnType, TypedColumn};
 use serde_json::Value;
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{ClientId, Date};
@@ -35,6 +36,17 @@ impl Filter {
     /// Selects the rows whose `column` equals `value`.
     pub fn equals(column: &'static str, value: impl Display) -> Self {
         Self { cells: vec![(column, value.to_string().into())], ..Self::default() }
+    }
+
+    /// Also requires `value` in `column`.
+    #[must_use]
+    pub fn and<R, T: ColumnType>(
+        mut self,
+        column: TypedColumn<R, T>,
+        value: impl Into<T::Stored>,
+    ) -> Self {
+        self.cells.extend(column.equals(value).cells);
+        self
     }
 
     /// Restricts the filter to the rows of `clients`. `None` removes the restriction.

@@ -7,8 +7,8 @@
 //! which bounds the work however often the object changes.
 
 use crate::{
-    ApplyError, EVENTS, Filter, Kind, LOG_POSITION, ObjectType, Page, QueryError, Row, UPDATED_AT,
-    View, projection::JsonRows, projection::stored_number,
+    ApplyError, EVENTS, EventRow, Filter, Kind, LOG_POSITION, ObjectType, Page, QueryError, Row,
+    UPDATED_AT, View, projection::JsonRows, projection::stored_number,
 };
 use rusqlite::types::Value as Cell;
 use serde_json::{Map, Value, json};
@@ -43,7 +43,7 @@ pub(crate) fn record_change(
     }
     let mut version = 1_u64;
     if let Some(previous) = &mut previous {
-        let last = events.get(&[written.get(LOG_POSITION.name), &id, &event_type])?;
+        let last = events.get(&[written.get(LOG_POSITION), &id, &event_type])?;
         version = last.get("version").as_u64().unwrap_or_default().saturating_add(1);
         if version.is_multiple_of(SNAPSHOT_INTERVAL) {
             *previous = snapshot(object, rows.get(&[&id])?);
@@ -60,7 +60,7 @@ pub(crate) fn record_change(
 /// Returns the columns of an object's fields, except the two that a reader takes from the event.
 fn snapshot(object: &ObjectType, Row(mut columns): Row) -> Map<String, Value> {
     columns.retain(|name, _| {
-        object.field_name(name).is_some() && name != UPDATED_AT.name && name != LOG_POSITION.name
+        object.field_name(name).is_some() && name != UPDATED_AT && name != LOG_POSITION
     });
     columns
 }
@@ -71,7 +71,7 @@ pub struct ObjectEvent {
     /// The event's number among all events. It is the same on every host that has this log.
     pub number: u64,
     /// The row of [`EVENTS`].
-    pub event: Row,
+    pub event: EventRow,
     /// The type of the object.
     pub object: &'static ObjectType,
     /// The object's row as of the event's entry. Only the columns of the object's fields are
@@ -145,7 +145,7 @@ impl View<'_> {
             undo(object, &mut before, &event);
             before
         });
-        Ok(ObjectEvent { number, event, object, after, before })
+        Ok(ObjectEvent { number, event: event.parse()?, object, after, before })
     }
 }
 

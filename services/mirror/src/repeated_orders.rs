@@ -9,8 +9,8 @@ use strongroom_commands::{
     Bus,
     worker::{Job, Next, StateReason, StepError, after},
 };
-use strongroom_domain::{Timestamp, governance::Role};
-use strongroom_projections::{Filter, Page, Projections, REPEATED_ORDERS};
+use strongroom_domain::governance::Role;
+use strongroom_projections::{Filter, Page, Projections, REPEATED_ORDERS, RepeatedOrderRow};
 
 use crate::reasons;
 
@@ -38,8 +38,10 @@ impl Job for RepeatedOrders {
         let newest = self.projections.read(|view| {
             let (rows, _) = view.page(&REPEATED_ORDERS, &Filter::default(), Page::newest(1))?;
             let Some(row) = rows.first() else { return Ok(None) };
-            let reason = reasons::order_repeated(row.text("repetition"), row.text("original"));
-            Ok(Some((reason, row.read::<Timestamp>("repeated_at")?)))
+            let row: RepeatedOrderRow = row.clone().parse()?;
+            let reason =
+                reasons::order_repeated(&row.repetition.to_string(), &row.original.to_string());
+            Ok(Some((reason, row.repeated_at)))
         });
         let newest = newest.await.map_err(StepError::unavailable)?;
         let now = self.bus.now();

@@ -13,10 +13,11 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ProposalId, State, Stream, Timestamp, UserId,
+    approval_message::Vote,
     governance::Role,
     proposal::{ClosedProposal, Proposal},
 };
-use strongroom_projections::{Filter, Page, Projections, QueryError, VOTES, View};
+use strongroom_projections::{Page, Projections, QueryError, VOTES, View, VoteRow};
 use tokio::time::Instant;
 
 use crate::reasons;
@@ -86,9 +87,8 @@ fn latest_rejection(
     view: &View<'_>,
     approver: UserId,
 ) -> Result<Option<(ProposalId, Timestamp)>, QueryError> {
-    let mut filter = Filter::equals("vote", "reject");
-    filter.cells.push(("approver", approver.to_string().into()));
+    let filter = VoteRow::vote.equals(Vote::Reject).and(VoteRow::approver, approver);
     let (rows, _) = view.page(&VOTES, &filter, Page::newest(1))?;
     let Some(row) = rows.first() else { return Ok(None) };
-    Ok(Some((row.read("proposal")?, row.read("voted_at")?)))
+    Ok(Some((row.cell(VoteRow::proposal)?, row.cell(VoteRow::voted_at)?)))
 }

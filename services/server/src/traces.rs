@@ -23,7 +23,9 @@ use strongroom_domain::{
     Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget,
     transfer::TransferEvent,
 };
-use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS, View};
+use strongroom_projections::{
+    ENTRIES, EntryRow, Projections, QueryError, TRANSFERS, TransferRow, View,
+};
 use strongroom_store::{PAGE_LIMIT, Position};
 use tokio::time::Instant;
 
@@ -225,14 +227,17 @@ impl TransferEnd {
     /// Returns the entries about the transfer, its proposal and its screening up to this event,
     /// oldest first.
     fn entries(self, view: &View<'_>) -> Result<Vec<TracedEntry>, QueryError> {
-        let transfer = view.find(&TRANSFERS, &Filter::equals("transaction", self.transfer))?;
+        let transfer = view.find(&TRANSFERS, &TransferRow::transaction.equals(self.transfer))?;
         let Some(transfer) = transfer else { return Ok(Vec::new()) };
         // The projection has a row for each event, so an entry can have several.
         let mut entries = BTreeMap::new();
-        for row in view.matching(&ENTRIES, "stream", &transfer_streams(&transfer))? {
+        for row in view.matching(&ENTRIES, EntryRow::stream.name, &transfer_streams(&transfer)?)? {
             let position = row.position();
-            let command = row.text("command").to_owned();
-            entries.insert(position, TracedEntry { position, time: row.read("time")?, command });
+            let command = row.cell(EntryRow::command)?;
+            entries.insert(
+                position,
+                TracedEntry { position, time: row.cell(EntryRow::time)?, command },
+            );
         }
         Ok(entries.into_values().filter(|entry| entry.position <= self.position).collect())
     }

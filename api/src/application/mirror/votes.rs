@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 use strongroom_domain::{
     Command, ErrorCode, MAX_BULK_APPROVALS, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
+    approval_message::Vote,
     decide,
     governance::{Role, UserChange},
     proposal::{Proposal, Subject},
 };
-use strongroom_projections::{PROPOSALS, Row};
+use strongroom_projections::{ApprovalState, PROPOSALS, ProposalRow, Row, VoteRow};
 use uuid::Uuid;
 
 use super::{ContradictionKind, writes::Write};
@@ -54,9 +55,8 @@ impl Application {
         let body = json!({ "user": approver, "vote": vote, "key": key, "evidence": evidence });
         let command =
             Command::CastVote { proposal, vote, approver, key, evidence: evidence.clone() };
-        let has_vote = |row: &Row| {
-            own_vote(row, approver, &evidence).is_some_and(|own| *own.get("vote") == json!(vote))
-        };
+        let has_vote =
+            |row: &Row| own_vote(row, approver, &evidence).is_some_and(|own| own.vote == vote);
         let mut row = self.row(&write.caller, &PROPOSALS, proposal).await?;
         if !has_vote(&row) {
             self.would_change(&command)?;
@@ -112,10 +112,13 @@ impl Application {
         for &id in listed {
             let row = self.row(&write.caller, &PROPOSALS, id).await?;
             let own = own_vote(&row, write.caller.user, evidence);
-            let Some(own) = own.filter(|own| own.text("vote") == "approve") else { continue };
+            let Some(own) = own.filter(|own| own.vote == Vote::Approve) else { continue };
             approved.insert(id);
-            position = own.get("log_position").as_u64();
-            if matches!(row.text("state"), "approved" | "completed") {
+            position = Some(own.log_position);
+            if matches!(
+                row.cell(ProposalRow::state)?,
+                ApprovalState::Approved | ApprovalState::Completed
+            ) {
                 reached.insert(id);
             }
         }
@@ -193,10 +196,10 @@ async fn relay(write: &Write<'_>, path: String, body: Value) -> Result<bool, Api
 }
 
 /// Returns the vote on a proposal that `approver` cast with `evidence`.
-fn own_vote(proposal: &Row, approver: UserId, evidence: &VoteEvidence) -> Option<Row> {
-    let (approver, signature) = (approver.to_string(), evidence.signature().to_string());
-    let mut votes = proposal.rows("votes").into_iter();
-    votes.find(|vote| vote.text("approver") == approver && vote.text("signature") == signature)
+fn own_vote(proposal: &Row, approver: UserId, evidence: &VoteEvidence) -> Option<VoteRow> {
+    let votes = proposal.cell(ProposalRow::votes).ok()?.into_iter();
+    let mut votes = votes.filter_map(|vote| vote.parse::<VoteRow>().ok());
+    votes.find(|vote| vote.approver == approver && vote.signature == *evidence.signature())
 }
 
 /// Returns the open proposal of `initiator` about `subject`.

@@ -19,7 +19,8 @@ use strongroom_domain::{
     wallet::{Tier, Wallet},
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, CLIENTS, PROPOSALS, Projection, Row, TRANSFERS, WALLETS,
+    ACCOUNTS, ADDRESSES, AccountRow, ApprovalState, CLIENTS, ColumnType, PROPOSALS, Projection,
+    ProposalRow, Row, TRANSFERS, TransferRow, TransferState, TypedColumn, WALLETS, WalletRow,
 };
 use uuid::Uuid;
 
@@ -31,7 +32,6 @@ use crate::{
         personal_data::{PayeeRequest, Person, StoredIdentity, StoredPayee},
         read_json,
         transfers::ProposeRecoveryAction,
-        views,
     },
     reasons,
 };
@@ -126,11 +126,12 @@ fn contradicted(field: &str) -> ApiError {
 }
 
 /// Confirms that a column of `row` has the value that was requested.
-fn confirm_column<T>(row: &Row, column: &str, requested: &T) -> Result<(), ApiError>
-where
-    T: DeserializeOwned + PartialEq,
-{
-    confirm(column, row.read::<T>(column).is_ok_and(|logged| logged == *requested))
+fn confirm_column<R, T: ColumnType<Stored: PartialEq>>(
+    row: &Row,
+    column: TypedColumn<R, T>,
+    requested: &T::Stored,
+) -> Result<(), ApiError> {
+    confirm(column.name, row.cell(column).is_ok_and(|logged| logged == *requested))
 }
 
 /// Parses a field of the server's response.
@@ -229,7 +230,7 @@ impl Application {
         let account: AccountId = claimed(&write.send().await?, "id")?;
         let row = self.confirmed_row(write, &ACCOUNTS, account).await?;
         confirm("client_id", self.bus().read(|state| belongs_to(state, account, client)))?;
-        confirm_column(&row, "asset", &asset)?;
+        confirm_column(&row, AccountRow::asset, &asset)?;
         Ok(self.row_to_json(&ACCOUNTS, row))
     }
 
@@ -292,12 +293,13 @@ impl Application {
         let label: Option<Label> = write.field("label")?;
         let wallet: WalletId = claimed(&write.send().await?, "id")?;
         let row = self.confirmed_row(write, &WALLETS, wallet).await?;
-        confirm_column(&row, "network", &network)?;
-        confirm_column(&row, "tier", &tier)?;
-        key.map(|key| confirm_column(&row, "key", &key)).transpose()?;
-        let object = self.row_to_json(&WALLETS, row);
-        confirm("label", label.is_none_or(|label| object.get("label") == Some(&json!(label))))?;
-        Ok(object)
+        confirm_column(&row, WalletRow::network, &network)?;
+        confirm_column(&row, WalletRow::tier, &tier)?;
+        key.map(|key| confirm_column(&row, WalletRow::key, &key)).transpose()?;
+        if label.is_some() {
+            confirm_column(&row, WalletRow::label, &label)?;
+        }
+        Ok(self.row_to_json(&WALLETS, row))
     }
 
     async fn forward_label(&self, write: &Write<'_>) -> Result<Value, ApiError> {
@@ -319,7 +321,7 @@ impl Application {
 
     async fn forward_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
         let (row, _) = self.forward_for_transfer(write).await?;
-        confirm("state", row.text("state") == "canceled")?;
+        confirm_column(&row, TransferRow::state, &TransferState::Canceled)?;
         Ok(self.row_to_json(&TRANSFERS, row))
     }
 
@@ -335,18 +337,19 @@ impl Application {
 
     async fn forward_speed_up(&self, write: &Write<'_>) -> Result<Value, ApiError> {
         let transfer = TransferId(write.id);
-        let asset: Asset = self.transfer(&write.caller, transfer).await?.read("asset")?;
+        let asset: Asset =
+            self.transfer(&write.caller, transfer).await?.cell(TransferRow::asset)?;
         let units: Option<Amount> = write.field("max_fee")?;
         let decimal: Option<String> = write.field("max_fee_decimal")?;
         let native = asset.network().native_asset();
         let max_fee = (units, decimal.as_deref());
         let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
         let (row, _) = self.forward_for_transfer(write).await?;
-        let is_fast =
-            row.read("priority").is_ok_and(|priority: Priority| priority == Priority::High);
-        confirm("priority", is_fast || row.text("state") == "confirmed")?;
+        let is_fast = row.cell(TransferRow::priority)? == Priority::High;
+        confirm("priority", is_fast || row.cell(TransferRow::state)? == TransferState::Confirmed)?;
         if let Some(max_fee) = max_fee {
-            let proposal = row.read("recovery_proposal").map_err(|_| contradicted("max_fee"))?;
+            let proposal =
+                row.cell(TransferRow::recovery_proposal)?.ok_or_else(|| contradicted("max_fee"))?;
             self.confirmed_proposal(write, proposal, &RaiseMaxFee { transfer, max_fee }.into())
                 .await?;
         }
@@ -367,14 +370,14 @@ impl Application {
         subject: &Subject,
     ) -> Result<Value, ApiError> {
         let row = self.confirmed_row(write, &PROPOSALS, proposal).await?;
-        confirm("subject", *row.get("subject") == views::json(subject))?;
+        confirm_column(&row, ProposalRow::subject, subject)?;
         Ok(self.row_to_json(&PROPOSALS, row))
     }
 
     async fn forward_proposal_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
         write.send().await?;
         let row = self.confirmed_row(write, &PROPOSALS, write.id).await?;
-        confirm("state", row.text("state") == "canceled")?;
+        confirm_column(&row, ProposalRow::state, &ApprovalState::Canceled)?;
         Ok(self.row_to_json(&PROPOSALS, row))
     }
 }

@@ -23,7 +23,7 @@ pub(in crate::rest) const CURSOR_EXAMPLE: &str = "WzEyMDAsbnVsbF0";
 pub(super) type Schemas = Map<String, Value>;
 
 pub(super) static POSITION: Column =
-    Column::integer("position", "The position of the log entry that created the row.");
+    Column::new::<u64>("position", "The position of the log entry that created the row.");
 
 /// Adds the routes of all projections to the OpenAPI document, and the schemas that they use.
 pub(in crate::rest) fn describe_projections(paths: &mut Value, schemas: &mut Schemas) {
@@ -90,20 +90,21 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
 }
 
 static PAGING: &[Column] = &[
-    Column::integer("limit", "The maximum number of rows to return: 1 to 500. Default: 100."),
-    Column::text(
+    Column::new::<u64>("limit", "The maximum number of rows to return: 1 to 500. Default: 100."),
+    Column::new::<String>(
         "cursor",
-        CURSOR_EXAMPLE,
         "Continues the list: `next_cursor` of the previous response. Keep the other parameters.",
-    ),
-    Column::one_of(
+    )
+    .example(CURSOR_EXAMPLE),
+    Column::new::<String>(
         "order",
-        &["asc", "desc"],
         "`desc` begins with the newest row, or with the highest value of `sort`. Default: `asc`.",
-    ),
+    )
+    .among(&["asc", "desc"]),
 ];
 
-static SORT: Column = Column::text("sort", "amount", "Sorts the rows by this column:");
+static SORT: Column =
+    Column::new::<String>("sort", "Sorts the rows by this column:").example("amount");
 
 /// Returns the `sort` parameter, or nothing if the list has no sortable column.
 fn sorting(endpoint: &Endpoint) -> Vec<Value> {

@@ -7,7 +7,7 @@ use strongroom_projections::{Column, Field, OBJECT_TYPES, ObjectType, Unit};
 
 use super::document::{Schemas, allow_null, define, pascal_case, schema};
 use crate::{
-    application::{UNVERIFIED, unverified_fields},
+    application::{UNVERIFIED, live_columns},
     rest::document::reference,
 };
 
@@ -34,7 +34,9 @@ fn define_object(object: &ObjectType, schemas: &mut Schemas) {
     let description = format!("Always `{}`.", object.name);
     let kind = json!({ "type": "string", "examples": [object.name], "description": description });
     properties.insert("object".to_owned(), kind);
-    let unverified = unverified_fields(object).map(|(name, field)| Column { name, ..field.column });
+    let unverified = object.unverified.iter().filter_map(|field| {
+        Some(Column { name: field.name, ..*field.resolve(live_columns(object.projection))?.0 })
+    });
     let unverified: Vec<_> = unverified.collect();
     if !unverified.is_empty() {
         let description = "Values that don't follow from the log alone, as of now. Null in events.";

@@ -13,12 +13,11 @@ use strongroom_domain::{Amount, Asset, Tokens, policy::CENTS};
 
 use crate::{Column, Kind, Projection, Row};
 
-/// The time of the last log entry that changed an object. The projection engine maintains it.
-pub const UPDATED_AT: Column = Column::time("updated_at", "When the object last changed.");
+/// The column with the time of the last log entry that changed an object.
+pub const UPDATED_AT: &str = "updated_at";
 
-/// The position of the last log entry that changed an object. The projection engine maintains it.
-pub const LOG_POSITION: Column =
-    Column::integer("log_position", "The position of the last log entry that changed the object.");
+/// The column with the position of the last log entry that changed an object.
+pub const LOG_POSITION: &str = "log_position";
 
 /// The public form of a projection's rows.
 pub struct ObjectType {
@@ -42,6 +41,8 @@ pub struct ObjectType {
 pub trait ApiObject {
     /// The object's declaration.
     const TYPE: &'static ObjectType;
+    /// The name of its OpenAPI schema.
+    const NAME: &'static str;
 }
 
 /// A field of an [`ObjectType`].

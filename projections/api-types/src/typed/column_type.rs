@@ -85,7 +85,6 @@ column_types! {
 /// Why something was refused, has failed or is waiting.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Reason)]
-#[non_exhaustive]
 pub struct RenderedReason {
     /// A stable identifier that programs can match on. New versions can add codes.
     #[schema(example = "interrupted_by_missing_signers")]

@@ -148,6 +148,7 @@ macro_rules! object {
 
         $(impl $crate::ApiObject for $name {
             const TYPE: &'static $crate::ObjectType = &$object;
+            const NAME: &'static str = stringify!($name);
         })?
 
         impl $name {

@@ -20,7 +20,7 @@ pub use column_type::{ColumnType, RenderedReason};
 pub(crate) use macros::{child_rows, field_column, nested, object, one_of, row, unraw};
 
 use crate::{Column, Filter, Projection, Row, RowMisfit};
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
 use std::marker::PhantomData;
 
@@ -159,6 +159,11 @@ impl Row {
         column: TypedColumn<R, T>,
     ) -> Result<T::Stored, CellError> {
         decode(column.name, self.get(column.name).clone())
+    }
+
+    /// Sets a live column.
+    pub fn put<R, T: Serialize>(&mut self, column: TypedColumn<R, T>, value: T) {
+        self.set(column.name, json!(value));
     }
 
     pub(crate) fn take<T: DeserializeOwned>(

@@ -16,8 +16,9 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use strongroom_domain::{State, account::LedgerAccount};
 use strongroom_projections::{
-    ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, TRANSFERS, View,
-    WALLETS, projected_state,
+    ACCOUNTS, AccountRow, ColumnType, DepositRow, HOLDINGS, HOLDS, HoldRow, HoldingRow,
+    ProposalRow, QueryError, ReadOnly, SideTotals, TransferRow, TypedColumn, TypedRow, View,
+    WALLETS, WalletRow, WalletState, projected_state,
 };
 use strongroom_replay::{Fault, LogFinding, Totals, Verifier};
 
@@ -179,53 +180,63 @@ fn describe_totals(totals: Totals) -> String {
 impl StateComparison {
     fn check_all(&mut self, view: &View<'_>) -> Result<(), QueryError> {
         view.each(&ACCOUNTS, |row| {
-            let [asset, total, locked, available, overdraft] =
-                ["asset", "total", "locked", "available", "overdraft"].map(|name| row.text(name));
+            let AccountRow { account, asset, total, locked, available, overdraft, .. } =
+                row.clone().parse()?;
             let figures = describe_balance(&asset, &total, &locked, &available);
-            let account = row.text("account");
             self.check(format!("account {account}"), format!("{figures}, overdraft {overdraft}"));
-            self.check(format!("claim of account {account}"), booked_totals(row, "claim_booked")?);
-            let booked_overdraft = booked_totals(row, "overdraft_booked")?;
-            self.check(format!("overdraft of account {account}"), booked_overdraft);
+            for (part, column) in
+                [("claim", AccountRow::claim_booked), ("overdraft", AccountRow::overdraft_booked)]
+            {
+                self.check(
+                    format!("{part} of account {account}"),
+                    booked_totals(row.cell(column)?),
+                );
+            }
             Ok(())
         })?;
         view.each(&HOLDS, |row| {
-            let account = row.text("account");
-            let transfer = row.text("transaction");
-            let subject = format!("hold of account {account} for {transfer}");
-            self.check(subject, row.text("amount").to_owned());
+            let HoldRow { account, transaction, amount, .. } = row.clone().parse()?;
+            self.check(format!("hold of account {account} for {transaction}"), amount.to_string());
             Ok(())
         })?;
         view.each(&WALLETS, |row| {
-            let subject = format!("fees of wallet {}", row.text("wallet"));
+            let subject = format!("fees of wallet {}", row.cell(WalletRow::wallet)?);
             // A wallet has no ledger accounts until its key exists.
-            if ["active", "retired"].contains(&row.text("state")) {
-                self.check(subject, booked_totals(row, "fees")?);
+            if matches!(row.cell(WalletRow::state)?, WalletState::Active | WalletState::Retired) {
+                self.check(subject, booked_totals(row.cell(WalletRow::fees)?));
             }
             Ok(())
         })?;
         view.each(&HOLDINGS, |row| {
-            let subject =
-                format!("{} in custody of wallet {}", row.text("asset"), row.text("wallet"));
-            self.check(subject, booked_totals(row, "custody")?);
+            let subject = format!(
+                "{} in custody of wallet {}",
+                row.cell(HoldingRow::asset)?,
+                row.cell(HoldingRow::wallet)?
+            );
+            self.check(subject, booked_totals(row.cell(HoldingRow::custody)?));
             Ok(())
         })?;
-        for (projection, subject, key) in [
-            (&TRANSFERS, "transfer", "transaction"),
-            (&PROPOSALS, "proposal", "proposal"),
-            (&DEPOSITS, "deposit", "deposit"),
-        ] {
-            view.each(projection, |row| {
-                // The state prunes items a week after they finish. The row-by-row comparison still
-                // covers them.
-                let subject = format!("{subject} {}", row.text(key));
-                if self.expected.contains_key(&subject) {
-                    self.check(subject, row.text("state").to_owned());
-                }
-                Ok(())
-            })?;
-        }
-        Ok(())
+        self.check_states(view, "transfer", TransferRow::transaction, TransferRow::state)?;
+        self.check_states(view, "proposal", ProposalRow::proposal, ProposalRow::state)?;
+        self.check_states(view, "deposit", DepositRow::deposit, DepositRow::state)
+    }
+
+    fn check_states<R: TypedRow>(
+        &mut self,
+        view: &View<'_>,
+        noun: &str,
+        id: TypedColumn<R, impl ColumnType<Stored: Display>>,
+        state: TypedColumn<R, impl ColumnType<Stored: Display>>,
+    ) -> Result<(), QueryError> {
+        view.each(R::PROJECTION, |row| {
+            // The state prunes items a week after they finish. The row-by-row comparison still
+            // covers them.
+            let subject = format!("{noun} {}", row.cell(id)?);
+            if self.expected.contains_key(&subject) {
+                self.check(subject, row.cell(state)?.to_string());
+            }
+            Ok(())
+        })
     }
 
     fn check(&mut self, subject: String, read_model: String) {
@@ -244,10 +255,6 @@ impl StateComparison {
     }
 }
 
-fn booked_totals(row: &Row, column: &str) -> Result<String, QueryError> {
-    let side = |name: &str| {
-        let sum = row.get(column).get(name).and_then(|sum| sum.as_str()?.parse().ok());
-        sum.ok_or_else(|| QueryError::Corrupt(format!("{column}.{name} isn't a number")))
-    };
-    Ok(describe_totals(Totals { debits: side("debits")?, credits: side("credits")? }))
+fn booked_totals(SideTotals { debits, credits }: SideTotals) -> String {
+    describe_totals(Totals { debits: debits.0, credits: credits.0 })
 }

@@ -69,6 +69,8 @@ mod unlogged;
 mod verdict;
 
 pub use address_index::AddressIndex;
+/// Implementations of [`ChainNode`] need this attribute.
+pub use async_trait::async_trait;
 pub use bitcoin_core::BitcoinNode;
 pub use block_reader::{BlockReader, MAX_SCAN_LAG};
 pub use cardano::CardanoNode;
@@ -87,7 +89,7 @@ pub use losing_attempts::{LosingAttempts, LosingOutcome};
 pub use pool::NodePool;
 pub use port::{
     BroadcastOutcome, BroadcastRejection, ChainNode, ExecutionFailure, Inclusion, IncomingPayment,
-    IsOurs, Liquidity, NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason,
+    IsOurs, Liquidity, NftCandidates, OnChainBalance, OnChainBalances, PendingReason,
     RejectionReason, ScanScope, ScannedBlock, TraceGap, TransactionStatus,
 };
 pub use solana::SolanaNode;

@@ -7,10 +7,10 @@
 use crate::{
     AttemptQuery, FoundTransaction, FreezeQuery, LosingOutcome, NodeError, TokenInspection,
 };
+use async_trait::async_trait;
 use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
-    pin::Pin,
 };
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
@@ -19,9 +19,6 @@ use strongroom_domain::{
     deposit::{BlockRef, DepositOrigin},
     wallet::{ConflictKey, OutPoint},
 };
-
-/// The result of a [`ChainNode`] call. Boxed, so that the trait is usable as a trait object.
-pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, NodeError>> + Send + 'a>>;
 
 /// A predicate for whether an address is ours. Clients call it only after fetching the block, by
 /// which time every address that the block pays has been issued.
@@ -36,140 +33,139 @@ pub type NftCandidates = BTreeMap<Address, BTreeSet<Asset>>;
 /// Every method verifies the node's network before first use and after every outage (see
 /// [`NodeError::WrongChain`]), has a timeout, and is safe to retry. IDs and hashes use the same
 /// string form as the event log.
+#[async_trait]
 pub trait ChainNode: Any + Send + Sync {
     /// Returns the tip of the best chain.
-    fn tip(&self) -> NodeFuture<'_, BlockRef>;
+    async fn tip(&self) -> Result<BlockRef, NodeError>;
 
     /// Returns the hash of the best chain's block at `height`, or `None` above the tip. A hash that
     /// differs from an earlier call indicates a reorg.
     ///
     /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
     /// skip a block that [`ChainNode::block`] can't read.
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>>;
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError>;
 
     /// Like [`ChainNode::block_hash`], but if the node can't even return this block's header, takes the parent hash
     /// of the next block. Returns the original error if that block isn't available either.
-    fn resolve_block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(async move {
-            let error = match self.block_hash(height).await {
-                Ok(hash) => return Ok(hash),
-                Err(error) => error,
-            };
-            let tokens = Tokens::default();
-            let next = self.block(height.saturating_add(1), &tokens, &mut |_| false).await;
-            next.ok().flatten().and_then(|next| next.previous).map(Some).ok_or(error)
-        })
+    async fn resolve_block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        let error = match self.block_hash(height).await {
+            Ok(hash) => return Ok(hash),
+            Err(error) => error,
+        };
+        let tokens = Tokens::default();
+        let next = self.block(height.saturating_add(1), &tokens, &mut |_| false).await;
+        next.ok().flatten().and_then(|next| next.previous).map(Some).ok_or(error)
     }
 
     /// Fetches the best chain's block at `height` and extracts its payments to our addresses, in
     /// the native asset and `tokens`. Returns `None` if there is no such block, or if a reorg
     /// interfered.
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>>;
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError>;
 
     /// Lists the transactions in the mempool, or returns `None` if the client doesn't support that.
-    fn mempool(&self) -> NodeFuture<'_, Option<Vec<Txid>>> {
-        Box::pin(async { Ok(None) })
+    async fn mempool(&self) -> Result<Option<Vec<Txid>>, NodeError> {
+        Ok(None)
     }
 
     /// Returns all payments that a mempool transaction makes, without their source addresses. Empty
     /// if the node has dropped the transaction, or it is unreadable.
-    fn mempool_payments<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Vec<IncomingPayment>> {
-        Box::pin(async { Ok(Vec::new()) })
+    async fn mempool_payments(&self, _id: &Txid) -> Result<Vec<IncomingPayment>, NodeError> {
+        Ok(Vec::new())
     }
 
     /// Returns a required setting that the node lacks, as a line for its configuration file.
-    fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {
-        Box::pin(async { Ok(None) })
+    async fn missing_setting(&self) -> Result<Option<&'static str>, NodeError> {
+        Ok(None)
     }
 
     /// Calls each required route of an API that some servers implement only in part, and returns the
     /// first error. It changes nothing on chain.
-    fn probe_routes(&self) -> NodeFuture<'_, ()> {
-        Box::pin(async { Ok(()) })
+    async fn probe_routes(&self) -> Result<(), NodeError> {
+        Ok(())
     }
 
     /// Returns the timestamp of the newest finalized block. A transaction that expired before then
     /// can never be mined. `None` on networks that don't rely on expiry to rule out an earlier
     /// attempt.
-    fn finalized_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
-        Box::pin(async { Ok(None) })
+    async fn finalized_time(&self) -> Result<Option<Timestamp>, NodeError> {
+        Ok(None)
     }
 
     /// Returns the current parameters for building a transaction, such as the fees for this
     /// `priority`. Networks without a fee market ignore it.
-    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, TxParams>;
+    async fn tx_params(&self, priority: Priority) -> Result<TxParams, NodeError>;
 
     /// Returns whether an account is a contract, or is otherwise controlled by code.
-    fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {
-        Box::pin(async { Ok(false) })
+    async fn has_code(&self, _account: &Address) -> Result<bool, NodeError> {
+        Ok(false)
     }
 
     /// Returns the hash of the contract class that our accounts use, if the chain lacks it. Their
     /// addresses could then receive funds, but not spend them.
-    fn missing_account_class(&self) -> NodeFuture<'_, Option<String>> {
-        Box::pin(async { Ok(None) })
+    async fn missing_account_class(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
     }
 
     /// Checks that a token exists, implements its standard and returns balances, and reads its
     /// decimals. A failure of the node is always an error, and never a verdict.
-    fn inspect_token<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(async { Ok(TokenInspection::Missing) })
+    async fn inspect_token(&self, _token: &Token) -> Result<TokenInspection, NodeError> {
+        Ok(TokenInspection::Missing)
     }
 
     /// Inspects a token's contract, and returns the reason if wallets can't hold it, as with a
     /// rebasing token.
-    fn unsupported_reason<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(async { Ok(None) })
+    async fn unsupported_reason(&self, _token: &Token) -> Result<Option<&'static str>, NodeError> {
+        Ok(None)
     }
 
     /// Returns whether a token's issuer has frozen one address. `false` if the whole token is paused,
     /// or if the node can't tell.
-    fn is_frozen<'a>(&'a self, _query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
-        Box::pin(async { Ok(false) })
+    async fn is_frozen(&self, _query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        Ok(false)
     }
 
     /// Simulates a payment of the native asset or one of `tokens`.
-    fn estimate<'a>(
-        &'a self,
-        _from: &'a Address,
-        _payment: &'a Payment,
-        _tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
+    async fn estimate(
+        &self,
+        _from: &Address,
+        _payment: &Payment,
+        _tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     /// Simulates the contract call that an intent describes.
-    fn estimate_call<'a>(
-        &'a self,
-        _caller: &'a Address,
-        _intent: &'a Intent,
-        _tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(async { Ok(Estimate::Fails { reason: "this network has no calls".to_owned() }) })
+    async fn estimate_call(
+        &self,
+        _caller: &Address,
+        _intent: &Intent,
+        _tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Fails { reason: "this network has no calls".to_owned() })
     }
 
     /// Returns the amounts of `tokens` that the contract call `id` took from `caller`, including
     /// those that no contract logged. `None` if no event log shows any and the node has pruned the
     /// block's state.
-    fn tokens_spent<'a>(
-        &'a self,
-        _caller: &'a Address,
-        _id: &'a Txid,
-        _block: &'a BlockRef,
-        _tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Option<AssetAmounts>> {
-        Box::pin(async { Ok(None) })
+    async fn tokens_spent(
+        &self,
+        _caller: &Address,
+        _id: &Txid,
+        _block: &BlockRef,
+        _tokens: &Tokens,
+    ) -> Result<Option<AssetAmounts>, NodeError> {
+        Ok(None)
     }
 
     /// Simulates a complete unsigned transaction, for networks where [`Self::estimate`] can't
     /// determine whether it would succeed.
-    fn simulate<'a>(&'a self, _unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {
-        Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
+    async fn simulate(&self, _unsigned: &Bytes) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     /// Broadcasts a signed transaction.
@@ -183,109 +179,104 @@ pub trait ChainNode: Any + Send + Sync {
     /// # Errors
     ///
     /// [`NodeError::Malformed`] if the node reports a different txid than `signed` has.
-    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome>;
+    async fn submit(&self, signed: &SignedTx, since: u64) -> Result<BroadcastOutcome, NodeError>;
 
     /// Returns a transaction's status.
     ///
     /// `since` must be at or below the height of the tip when the transaction was first broadcast
     /// or seen. Bitcoin nodes without a transaction index are searched from the tip down to 100
     /// blocks below `since`. If a search fails or is canceled, the next call continues it.
-    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus>;
+    async fn status(&self, id: &Txid, since: u64) -> Result<TransactionStatus, NodeError>;
 
     /// Like [`Self::status`], but returns `None` instead of searching blocks.
-    fn indexed_status<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<TransactionStatus>> {
-        Box::pin(async move { self.status(id, 0).await.map(Some) })
+    async fn indexed_status(&self, id: &Txid) -> Result<Option<TransactionStatus>, NodeError> {
+        self.status(id, 0).await.map(Some)
     }
 
     /// Returns the `since` of [`Self::status`] for a transaction that was signed after `time`.
-    fn search_start(&self, _time: Timestamp) -> NodeFuture<'_, u64> {
-        Box::pin(async { Ok(0) })
+    async fn search_start(&self, _time: Timestamp) -> Result<u64, NodeError> {
+        Ok(0)
     }
 
     /// Returns why a transaction is pending, if it waits for something other than a block.
-    fn waits_for<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
-        Box::pin(async { Ok(None) })
+    async fn waits_for(&self, _id: &Txid) -> Result<Option<PendingReason>, NodeError> {
+        Ok(None)
     }
 
     /// Returns why one of our transactions failed in its block, even if that isn't finalized yet.
     /// `None` if it succeeded, or if the node has it in no block.
     ///
     /// This only explains a failure. [`Self::status`] alone determines the outcome.
-    fn failure<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
-        Box::pin(async { Ok(None) })
+    async fn failure(&self, _id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {
+        Ok(None)
     }
 
     /// Returns what an attempt cost that didn't take effect. Only Solana charges for a transaction
     /// that [`Self::status`] reports in no block.
-    fn losing_outcome<'a>(&'a self, _signed: &'a SignedTx) -> NodeFuture<'a, LosingOutcome> {
-        Box::pin(async { Ok(LosingOutcome::Excluded) })
+    async fn losing_outcome(&self, _signed: &SignedTx) -> Result<LosingOutcome, NodeError> {
+        Ok(LosingOutcome::Excluded)
     }
 
     /// Creates a payment request (a Lightning invoice) for paying `amount` to one of our addresses.
     /// `None` on networks where the payer needs only the address.
-    fn request_payment<'a>(
-        &'a self,
-        _to: &'a Address,
+    async fn request_payment(
+        &self,
+        _to: &Address,
         _amount: Amount,
-    ) -> NodeFuture<'a, Option<PaymentRequest>> {
-        Box::pin(async { Ok(None) })
+    ) -> Result<Option<PaymentRequest>, NodeError> {
+        Ok(None)
     }
 
     /// Returns the confirmed raw transaction that spent an output or created a receipt account.
     /// Only for networks where the txid depends on the signatures; others return `None`. `since` is
     /// as in [`Self::status`].
-    fn spender<'a>(&'a self, _used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
-        Box::pin(async { Ok(None) })
+    async fn spender(&self, _used: &ConflictKey, _since: u64) -> Result<Option<Bytes>, NodeError> {
+        Ok(None)
     }
 
     /// Looks for an attempt whose signatures the caller lacks. Takes one request if nothing matches.
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
-        Box::pin(async move {
-            Ok(self.spender(&query.conflict_key, 0).await?.map(FoundTransaction::Raw))
-        })
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        Ok(self.spender(&query.conflict_key, 0).await?.map(FoundTransaction::Raw))
     }
 
     /// Checks whether a block at or below `height` has consumed the UTXOs or the nonce of `from` in
     /// `spends`, and if so returns a description. `None` if not, or if the node can't determine it.
-    fn is_spent<'a>(
-        &'a self,
-        _from: &'a Address,
-        _spends: &'a Spends,
+    async fn is_spent(
+        &self,
+        _from: &Address,
+        _spends: &Spends,
         _height: u64,
-    ) -> NodeFuture<'a, Option<String>> {
-        Box::pin(async { Ok(None) })
+    ) -> Result<Option<String>, NodeError> {
+        Ok(None)
     }
 
     /// Returns the funds and channel capacity of our Lightning node. `None` for nodes that hold
     /// none of our funds.
-    fn liquidity(&self) -> NodeFuture<'_, Option<Liquidity>> {
-        Box::pin(async { Ok(None) })
+    async fn liquidity(&self) -> Result<Option<Liquidity>, NodeError> {
+        Ok(None)
     }
 
     /// Returns the balances or UTXOs in `scope`, or `None` while the node is busy with another
     /// scan. Can take hours.
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>>;
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError>;
 
     /// Returns those of `outpoints` that are currently unspent, on nodes that can't search by
     /// address, such as btcd. All other nodes return `None`, because [`Self::on_chain_balances`] is
     /// more complete.
-    fn look_up<'a>(
-        &'a self,
-        _outpoints: &'a [OutPoint],
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(async { Ok(None) })
+    async fn look_up(&self, _outpoints: &[OutPoint]) -> Result<Option<OnChainBalances>, NodeError> {
+        Ok(None)
     }
 
     /// Returns the progress of [`Self::on_chain_balances`] or [`Self::look_up`] in percent. Must be
     /// `None` only if the node itself reports that no scan is running, because the caller then soon
     /// stops waiting for the result.
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>>;
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError>;
 }
 
 /// The addresses and assets whose funds [`ChainNode::on_chain_balances`] reads. The native asset is

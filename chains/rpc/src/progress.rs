@@ -1,7 +1,7 @@
 //! Runs the requests of a balance scan concurrently, and tracks its progress so that the
 //! reconciliation job can poll it.
 
-use crate::{NodeError, port::NodeFuture};
+use crate::NodeError;
 use futures::{StreamExt as _, stream::FuturesOrdered};
 use std::{
     sync::atomic::{AtomicU8, Ordering},
@@ -84,9 +84,9 @@ impl ScanProgress {
         self.percent.store(u8::try_from(percent).unwrap_or(100), Ordering::Relaxed);
     }
 
-    /// Returns the progress in percent. Never `None`, which would make the caller give up: each
-    /// call of such a scan has its own timeout, so the scan can't hang on a lost response.
-    pub(crate) fn response(&self) -> NodeFuture<'_, Option<u8>> {
-        Box::pin(async move { Ok(Some(self.percent.load(Ordering::Relaxed))) })
+    /// Returns the progress in percent. Clients report it even when no scan is running: each call
+    /// of such a scan has its own timeout, so the caller never has to give up on a lost response.
+    pub(crate) fn percent(&self) -> u8 {
+        self.percent.load(Ordering::Relaxed)
     }
 }

@@ -6,8 +6,8 @@
 
 use strongroom_eventlog::{Head, Position, leaf_hash};
 use strongroom_store::{
-    BoxFuture, OpenError, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
-    StoreOptions,
+    OpenError, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError, StoreOptions,
+    async_trait,
 };
 
 use super::connect;
@@ -106,20 +106,17 @@ impl KurrentAudit {
     }
 }
 
+#[async_trait]
 impl RawLog for KurrentAudit {
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-        Box::pin(self.last())
+    async fn head(&mut self) -> Result<Head, ReadError> {
+        self.last().await
     }
 
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
-        Box::pin(self.page(after, limit))
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
+        self.page(after, limit).await
     }
 
-    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(self.outcomes_after(after))
+    async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+        self.outcomes_after(after).await
     }
 }

@@ -10,7 +10,7 @@ use kurrentdb::RecordedEvent;
 use strongroom_eventlog::{ChainError, Digest, Head, Position, Tile};
 use strongroom_store::backend::Continuity;
 use strongroom_store::{
-    BoxFuture, PAGE_BYTES, PAGE_LIMIT, ReadError, ReadLog, Record, StoredOutcome, Subscription,
+    PAGE_BYTES, PAGE_LIMIT, ReadError, ReadLog, Record, StoredOutcome, Subscription, async_trait,
 };
 use tokio::sync::watch;
 
@@ -137,44 +137,32 @@ impl Shared {
     }
 }
 
+#[async_trait]
 impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        Box::pin(async move {
-            // Read only up to the durable head. Those entries must exist, whereas later ones may
-            // not.
-            let durable = self.head().position.get();
-            let from = from.max(Position::FIRST);
-            let available = (durable + 1).saturating_sub(from.get());
-            let count = available.min(u64::try_from(limit).unwrap_or(u64::MAX));
-            if count == 0 {
-                return Ok(Vec::new());
-            }
-            self.shared.range(from, count).await
-        })
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        // Read only up to the durable head. Those entries must exist, whereas later ones may
+        // not.
+        let durable = self.head().position.get();
+        let from = from.max(Position::FIRST);
+        let available = (durable + 1).saturating_sub(from.get());
+        let count = available.min(u64::try_from(limit).unwrap_or(u64::MAX));
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        self.shared.range(from, count).await
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        Box::pin(self.shared.stored(caller, key))
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        self.shared.stored(caller, key).await
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
         let hashes = |index: &Index| tiles.iter().map(|tile| index.hashes(*tile)).collect();
-        Box::pin(async move { self.shared.index(hashes) })
+        self.shared.index(hashes)
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

@@ -388,6 +388,7 @@ fn row_position(position: Position) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use async_trait::async_trait;
     use strongroom_eventlog::{Digest, Head};
 
     use super::*;
@@ -411,30 +412,22 @@ mod tests {
         meanwhile: Option<Append>,
     }
 
+    #[async_trait]
     impl RawLog for Busy {
-        fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-            RawLog::head(&mut self.log)
+        async fn head(&mut self) -> Result<Head, ReadError> {
+            RawLog::head(&mut self.log).await
         }
 
-        fn raw_after(
-            &mut self,
-            after: i64,
-            limit: usize,
-        ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
-            self.log.raw_after(after, limit)
+        async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
+            self.log.raw_after(after, limit).await
         }
 
-        fn outcomes(
-            &mut self,
-            after: Position,
-        ) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-            Box::pin(async move {
-                let outcomes = self.log.outcomes(after).await?;
-                if let Some(append) = self.meanwhile.take() {
-                    self.log.append(append).await.unwrap();
-                }
-                Ok(outcomes)
-            })
+        async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+            let outcomes = self.log.outcomes(after).await?;
+            if let Some(append) = self.meanwhile.take() {
+                self.log.append(append).await.unwrap();
+            }
+            Ok(outcomes)
         }
     }
 

@@ -5,10 +5,10 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
+use async_trait::async_trait;
 use strongroom_eventlog::export::{ExportError, ExportReader, RawEntry};
 use strongroom_eventlog::{Head, Position, leaf_hash};
 
-use crate::log::BoxFuture;
 use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::OpenError;
 use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError};
@@ -94,22 +94,19 @@ fn reader(path: &Path) -> Result<ExportReader<BufReader<File>>, OpenError> {
     Ok(ExportReader::new(BufReader::new(file)))
 }
 
+#[async_trait]
 impl RawLog for ExportFile {
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-        Box::pin(async move { self.read_head() })
+    async fn head(&mut self) -> Result<Head, ReadError> {
+        self.read_head()
     }
 
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
-        Box::pin(async move { self.read_page(after, limit) })
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
+        self.read_page(after, limit)
     }
 
     /// An export contains no stored responses.
-    fn outcomes(&mut self, _after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(async { Ok(Vec::new()) })
+    async fn outcomes(&mut self, _after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+        Ok(Vec::new())
     }
 }
 

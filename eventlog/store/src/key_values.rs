@@ -5,9 +5,9 @@
 //! concurrently. Nothing is cached, so each of them sees a change immediately. The SQLite and
 //! PostgreSQL backends share the SQL in this module.
 
+use async_trait::async_trait;
 use uuid::Uuid;
 
-use crate::log::BoxFuture;
 use crate::sql::integer;
 
 // The statements for both databases. For SQLite, `$1` is rewritten to `?1`.
@@ -31,24 +31,19 @@ const KEEP: &str = "UPDATE key_values SET version = $2 WHERE key = $1 AND versio
 pub struct KeyValuesError(pub(crate) String);
 
 /// A table of values with unique keys, such as `session/0f3a…`.
+#[async_trait]
 pub trait KeyValues: Send + Sync {
     /// Returns the value stored under `key`, if there is one.
-    fn get<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredValue>, KeyValuesError>>;
+    async fn get(&self, key: &str) -> Result<Option<StoredValue>, KeyValuesError>;
 
     /// Returns all values whose keys begin with `prefix`, sorted by key.
-    fn list<'a>(
-        &'a self,
-        prefix: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<StoredValue>, KeyValuesError>>;
+    async fn list(&self, prefix: &str) -> Result<Vec<StoredValue>, KeyValuesError>;
 
     /// Applies all changes atomically and durably.
     ///
     /// Returns `false` and changes nothing if another writer has modified one of the values since
     /// it was read. The caller must then read again and retry.
-    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>>;
+    async fn write(&self, changes: Vec<KeyValueChange>) -> Result<bool, KeyValuesError>;
 }
 
 /// A value with the version at which it was read.

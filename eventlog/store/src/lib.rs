@@ -73,6 +73,8 @@ mod tip;
 mod tree;
 
 pub use append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency, StoredOutcome};
+/// Implementations of this crate's traits need this attribute.
+pub use async_trait::async_trait;
 pub use export_file::ExportFile;
 pub use key_values::{KeyValueChange, KeyValues, KeyValuesError, StoredValue};
 pub use location::{LocationError, LogLocation};

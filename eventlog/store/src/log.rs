@@ -10,6 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use strongroom_eventlog::{Digest, Head, Position, Tile};
 use tokio::sync::watch;
 
@@ -26,6 +27,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// entry yields [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
 ///
 /// New entries may come from memory: see [`crate::StoreOptions::cache_appended_for`].
+#[async_trait]
 pub trait ReadLog: Send + Sync {
     /// Returns the position and hash of the last durable entry.
     fn head(&self) -> Head;
@@ -34,18 +36,10 @@ pub trait ReadLog: Send + Sync {
     ///
     /// `limit` is capped at [`crate::PAGE_LIMIT`]. The page may be shorter than `limit`, but it is
     /// empty only at the end of the log.
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>>;
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError>;
 
     /// Returns the outcome stored under `caller`'s idempotency key, if any.
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>>;
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError>;
 
     /// Returns the hashes in each of the given Merkle tree tiles.
     ///
@@ -57,8 +51,7 @@ pub trait ReadLog: Send + Sync {
     ///
     /// [`ReadError::Unavailable`] if a tile extends past the durable head, and
     /// [`ReadError::Corrupt`] if hashes are missing.
-    fn tiles<'a>(&'a self, tiles: &'a [Tile])
-    -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>>;
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError>;
 
     /// Subscribes to all entries starting at `from`, including future ones as they become durable.
     fn subscribe(&self, from: Position) -> Subscription;
@@ -72,32 +65,22 @@ pub trait SplitLog: Send + Sync {
     fn reading(&self) -> &dyn ReadLog;
 }
 
+#[async_trait]
 impl<T: SplitLog> ReadLog for T {
     fn head(&self) -> Head {
         self.reading().head()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        self.reading().read_from(from, limit)
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        self.reading().read_from(from, limit).await
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        self.reading().outcome(caller, key)
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        self.reading().outcome(caller, key).await
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
-        self.reading().tiles(tiles)
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
+        self.reading().tiles(tiles).await
     }
 
     fn subscribe(&self, from: Position) -> Subscription {
@@ -106,6 +89,7 @@ impl<T: SplitLog> ReadLog for T {
 }
 
 /// Write access to an event log. Only one process at a time can have it.
+#[async_trait]
 pub trait AppendLog: ReadLog {
     /// Appends the entries atomically and byte for byte, and resolves once they are durable.
     ///
@@ -131,8 +115,8 @@ pub trait AppendLog: ReadLog {
 
     /// Returns `true` if the database is configured to acknowledge commits before a replica has
     /// them. Only PostgreSQL has such a setting; other backends return `false`.
-    fn commits_without_replica(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
-        Box::pin(std::future::ready(Ok(false)))
+    async fn commits_without_replica(&self) -> Result<bool, ReadError> {
+        Ok(false)
     }
 }
 
@@ -220,23 +204,20 @@ impl RawOutcome {
 }
 
 /// Unverified, read-only access to a log for an audit. A server may be writing concurrently.
+#[async_trait]
 pub trait RawLog: Send {
     /// Returns the stored head, without checking it against the entries.
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>>;
+    async fn head(&mut self) -> Result<Head, ReadError>;
 
     /// Returns a page of unverified rows stored after position `after`, in order of stored
     /// position.
     ///
     /// Pass 0 to start at the first row. The page is empty only at the end of the log.
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>>;
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError>;
 
     /// Returns the outcomes of all entries after position `after`, unsorted.
     ///
     /// The result isn't paged, and takes a few hundred bytes of memory per outcome. Outcomes of
     /// refused requests have no position, and are included only if `after` is [`Position::START`].
-    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>>;
+    async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError>;
 }

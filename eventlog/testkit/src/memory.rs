@@ -11,13 +11,13 @@ use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{Digest, Head, Position, Tile, Timestamp, leaf_hash};
 use tokio::sync::watch;
 
-use strongroom_store::Subscription;
 use strongroom_store::backend::{CheckedAppend, Continuity, Row, Tip};
 use strongroom_store::backend::{Subtree, TileSource, Tree, check_width};
 use strongroom_store::{Append, AppendError, Appended, StoredOutcome};
 use strongroom_store::{AppendLog, BoxFuture, ReadLog};
 use strongroom_store::{PAGE_LIMIT, ReadError, Record};
 use strongroom_store::{RawLog, RawOutcome, RawRow};
+use strongroom_store::{Subscription, async_trait};
 
 /// An event log held in memory. Clones share the same log.
 #[derive(Clone)]
@@ -135,34 +135,24 @@ impl Contents {
     }
 }
 
+#[async_trait]
 impl ReadLog for MemoryLog {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        Box::pin(async move { self.with(|state| state.contents.page(from, limit)) })
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        self.with(|state| state.contents.page(from, limit))
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        Box::pin(async move { Ok(self.with(|state| state.contents.outcome(caller, key))) })
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        Ok(self.with(|state| state.contents.outcome(caller, key)))
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
         let hashes =
             |state: &mut State| tiles.iter().map(|tile| state.contents.hashes(*tile)).collect();
-        Box::pin(async move { self.with(hashes) })
+        self.with(hashes)
     }
 
     fn subscribe(&self, from: Position) -> Subscription {
@@ -181,16 +171,13 @@ impl AppendLog for MemoryLog {
     }
 }
 
+#[async_trait]
 impl RawLog for MemoryLog {
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-        Box::pin(async move { Ok(*self.heads.borrow()) })
+    async fn head(&mut self) -> Result<Head, ReadError> {
+        Ok(*self.heads.borrow())
     }
 
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
         let after = usize::try_from(after).unwrap_or(0);
         let limit = limit.min(PAGE_LIMIT);
         let page = self.with(|state| {
@@ -201,10 +188,10 @@ impl RawLog for MemoryLog {
             };
             pairs.map(row).collect()
         });
-        Box::pin(async move { Ok(page) })
+        Ok(page)
     }
 
-    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+    async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
         let outcomes = self.with(|state| {
             let outcomes =
                 state.contents.outcomes.iter().filter(|(_, stored)| {
@@ -215,6 +202,6 @@ impl RawLog for MemoryLog {
             });
             outcomes.collect()
         });
-        Box::pin(async move { Ok(outcomes) })
+        Ok(outcomes)
     }
 }

@@ -20,7 +20,7 @@ use strongroom_projections::{
     QueryError, ReadOnly, RunError, TRANSFERS, View, projected_state,
 };
 use strongroom_store::{
-    BoxFuture, Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription,
+    Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription, async_trait,
     eventlog::{Digest, Tile},
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
@@ -45,36 +45,24 @@ pub(crate) async fn shown(log: Arc<dyn ReadLog>, position: u64, page: usize) -> 
     Arc::new(Shown { log, heads, page })
 }
 
+#[async_trait]
 impl ReadLog for Shown {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        Box::pin(async move {
-            let mut page = self.log.read_from(from, limit.min(self.page)).await?;
-            page.retain(|record| record.entry.position <= self.head().position);
-            Ok(page)
-        })
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        let mut page = self.log.read_from(from, limit.min(self.page)).await?;
+        page.retain(|record| record.entry.position <= self.head().position);
+        Ok(page)
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        self.log.outcome(caller, key)
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        self.log.outcome(caller, key).await
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
-        self.log.tiles(tiles)
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
+        self.log.tiles(tiles).await
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

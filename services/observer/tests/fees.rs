@@ -29,8 +29,8 @@ use strongroom_domain_testkit::{
 use strongroom_follower::AskError;
 use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
 use strongroom_rpc::{
-    BroadcastOutcome, ChainNode, Inclusion, IsOurs, NodeFuture, NodePool, OnChainBalances,
-    ReadState, ScanScope, ScannedBlock, TransactionStatus,
+    BroadcastOutcome, ChainNode, Inclusion, IsOurs, NodeError, NodePool, OnChainBalances,
+    ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
 };
 use strongroom_worker::{Job as _, Next, StepError};
 use uuid::Uuid;
@@ -71,46 +71,47 @@ struct StubNode {
     cost: Amount,
 }
 
+#[async_trait]
 impl ChainNode for StubNode {
-    fn status<'a>(&'a self, _: &'a Txid, _: u64) -> NodeFuture<'a, TransactionStatus> {
+    async fn status(&self, _: &Txid, _: u64) -> Result<TransactionStatus, NodeError> {
         let inclusion =
             Inclusion { at: block(1), confirmations: 1, succeeded: true, cost: Some(self.cost) };
-        Box::pin(async { Ok(TransactionStatus::InBlock(inclusion)) })
+        Ok(TransactionStatus::InBlock(inclusion))
     }
 
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
         unreachable!()
     }
 
-    fn block_hash(&self, _: u64) -> NodeFuture<'_, Option<BlockHash>> {
+    async fn block_hash(&self, _: u64) -> Result<Option<BlockHash>, NodeError> {
         unreachable!()
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         _: u64,
-        _: &'a Tokens,
-        _: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
+        _: &Tokens,
+        _: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         unreachable!()
     }
 
-    fn tx_params(&self, _: Priority) -> NodeFuture<'_, TxParams> {
+    async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!()
     }
 
-    fn submit<'a>(&'a self, _: &'a SignedTx, _: u64) -> NodeFuture<'a, BroadcastOutcome> {
+    async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {
         unreachable!()
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        _: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
+    async fn on_chain_balances(
+        &self,
+        _: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         unreachable!()
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
         unreachable!()
     }
 }

@@ -8,8 +8,8 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, Attempts},
 };
 use strongroom_rpc::{
-    BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeFuture, OnChainBalance,
-    OnChainBalances, ScanScope, ScannedBlock, TransactionStatus,
+    BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeError, OnChainBalance,
+    OnChainBalances, ScanScope, ScannedBlock, TransactionStatus, async_trait,
 };
 
 use crate::{
@@ -35,34 +35,30 @@ pub(crate) struct SimulatedNode {
     pub(crate) mined: BTreeMap<Txid, Inclusion>,
 }
 
-fn respond<'a, T: Send + 'a>(value: T) -> NodeFuture<'a, T> {
-    Box::pin(std::future::ready(Ok(value)))
-}
-
 impl SimulatedNode {
     fn block_ref(&self, height: u64) -> Option<BlockRef> {
         height.checked_sub(STAGE_HEIGHT).filter(|_| height <= self.tip).map(block_at)
     }
 }
 
+#[async_trait]
 impl ChainNode for SimulatedNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        respond(BlockRef { height: self.tip, hash: "tip".into() })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(BlockRef { height: self.tip, hash: "tip".into() })
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        respond(
-            self.block_ref(height)
-                .map(|block| if self.is_forked { "fork".into() } else { block.hash }),
-        )
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Ok(self
+            .block_ref(height)
+            .map(|block| if self.is_forked { "fork".into() } else { block.hash }))
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        _: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
+        _: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let payments = self.payments.iter().filter(|payment| payment.block.height == height);
         let arrivals = payments.filter(|payment| is_ours(&payment.address)).cloned().map(
             |DepositSeen {
@@ -72,7 +68,7 @@ impl ChainNode for SimulatedNode {
             },
         );
         let arrivals = arrivals.collect();
-        respond(self.block_ref(height).map(|at| ScannedBlock {
+        Ok(self.block_ref(height).map(|at| ScannedBlock {
             at,
             previous: None,
             arrivals,
@@ -81,15 +77,15 @@ impl ChainNode for SimulatedNode {
         }))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _: u64) -> NodeFuture<'a, TransactionStatus> {
+    async fn status(&self, id: &Txid, _: u64) -> Result<TransactionStatus, NodeError> {
         let mined = self.mined.get(id).cloned();
-        respond(mined.map_or(TransactionStatus::Unknown, TransactionStatus::InBlock))
+        Ok(mined.map_or(TransactionStatus::Unknown, TransactionStatus::InBlock))
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let readings = self.balances.iter().filter(|reading| {
             reading.block.height == scope.height && scope.addresses.contains(&reading.address)
         });
@@ -101,18 +97,18 @@ impl ChainNode for SimulatedNode {
         let held: Vec<_> = held.collect();
         // It has pruned the state of every block in which no step has read this balance.
         let at = self.block_ref(scope.height).filter(|_| !held.is_empty());
-        respond(at.map(|at| OnChainBalances { at, held, unreadable: BTreeSet::new() }))
+        Ok(at.map(|at| OnChainBalances { at, held, unreadable: BTreeSet::new() }))
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        respond(None)
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(None)
     }
 
-    fn tx_params(&self, _: Priority) -> NodeFuture<'_, TxParams> {
+    async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!("observers build no transactions")
     }
 
-    fn submit<'a>(&'a self, _: &'a SignedTx, _: u64) -> NodeFuture<'a, BroadcastOutcome> {
+    async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {
         unreachable!("observers broadcast nothing")
     }
 }

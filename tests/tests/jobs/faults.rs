@@ -12,7 +12,7 @@ use strongroom_eventlog::{Digest, Head, Position, Tile};
 use strongroom_sandbox::logged;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, ReadError, ReadLog, Record, StoredOutcome,
-    Subscription,
+    Subscription, async_trait,
 };
 use strongroom_store_testkit::MemoryLog;
 use tokio::sync::watch;
@@ -201,41 +201,31 @@ impl FaultyLog {
         logged::entries_after(&self.log, position).await
     }
 
-    fn read<'a, T: Send + 'a>(
-        &'a self,
-        reading: BoxFuture<'a, Result<T, ReadError>>,
-    ) -> BoxFuture<'a, Result<T, ReadError>> {
+    async fn read<T: Send>(
+        &self,
+        reading: BoxFuture<'_, Result<T, ReadError>>,
+    ) -> Result<T, ReadError> {
         let lost = |_: NoResponse| ReadError::Unavailable { reason: "no response".to_owned() };
-        Box::pin(async move { self.faults.call(reading).await.map_err(lost)? })
+        self.faults.call(reading).await.map_err(lost)?
     }
 }
 
+#[async_trait]
 impl ReadLog for FaultyLog {
     fn head(&self) -> Head {
         self.log.head()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        self.read(self.log.read_from(from, limit))
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        self.read(self.log.read_from(from, limit)).await
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        self.read(self.log.outcome(caller, key))
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        self.read(self.log.outcome(caller, key)).await
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
-        self.read(self.log.tiles(tiles))
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
+        self.read(self.log.tiles(tiles)).await
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

@@ -44,8 +44,8 @@ mod transaction;
 mod unspent;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
-    RejectionReason, ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, OnChainBalances, RejectionReason,
+    ScanScope, TransactionStatus,
     error::absent_if,
     hash::Hash,
     port,
@@ -54,6 +54,7 @@ use crate::{
     unlogged::{AttemptQuery, FoundTransaction},
     verdict::interpret,
 };
+use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
@@ -148,89 +149,86 @@ impl BitcoinNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for BitcoinNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(Self::tip(self))
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Self::tip(self).await
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(Self::block_hash(self, height))
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Self::block_hash(self, height).await
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        _tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<port::ScannedBlock>> {
-        Box::pin(async move {
-            let Some(hash) = Self::block_hash(self, height).await? else { return Ok(None) };
-            let block = Self::block(self, &hash).await?.filter(|block| block.height == height);
-            let Some(mut block) = block else { return Ok(None) };
-            transaction::resolve_source_addresses(self, &mut block, &mut *is_ours).await?;
-            Ok(Some(block.incoming_payments(self.chain, is_ours)))
-        })
+        _tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<port::ScannedBlock>, NodeError> {
+        let Some(hash) = Self::block_hash(self, height).await? else { return Ok(None) };
+        let block = Self::block(self, &hash).await?.filter(|block| block.height == height);
+        let Some(mut block) = block else { return Ok(None) };
+        transaction::resolve_source_addresses(self, &mut block, &mut *is_ours).await?;
+        Ok(Some(block.incoming_payments(self.chain, is_ours)))
     }
 
-    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_rate(priority).await?)) })
+    async fn tx_params(&self, priority: Priority) -> Result<chains::TxParams, NodeError> {
+        Ok(chains::TxParams::new(&self.fee_rate(priority).await?))
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(Self::submit(self, signed, since))
+    async fn submit(&self, signed: &SignedTx, since: u64) -> Result<BroadcastOutcome, NodeError> {
+        Self::submit(self, signed, since).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id, since))
+    async fn status(&self, id: &Txid, since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id, since).await
     }
 
-    fn indexed_status<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<TransactionStatus>> {
-        Box::pin(status::indexed(self, id))
+    async fn indexed_status(&self, id: &Txid) -> Result<Option<TransactionStatus>, NodeError> {
+        status::indexed(self, id).await
     }
 
-    fn search_start(&self, time: Timestamp) -> NodeFuture<'_, u64> {
-        Box::pin(self.height_at(time))
+    async fn search_start(&self, time: Timestamp) -> Result<u64, NodeError> {
+        self.height_at(time).await
     }
 
-    fn mempool(&self) -> NodeFuture<'_, Option<Vec<Txid>>> {
-        Box::pin(async { mempool::txids(self).await.map(Some) })
+    async fn mempool(&self) -> Result<Option<Vec<Txid>>, NodeError> {
+        mempool::txids(self).await.map(Some)
     }
 
-    fn mempool_payments<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Vec<port::IncomingPayment>> {
-        Box::pin(mempool::payments(self, id))
+    async fn mempool_payments(&self, id: &Txid) -> Result<Vec<port::IncomingPayment>, NodeError> {
+        mempool::payments(self, id).await
     }
 
-    fn missing_setting(&self) -> NodeFuture<'_, Option<&'static str>> {
-        Box::pin(async {
-            Ok(transaction::lacks_required_index(self).await?.then_some("txindex=1"))
-        })
+    async fn missing_setting(&self) -> Result<Option<&'static str>, NodeError> {
+        Ok(transaction::lacks_required_index(self).await?.then_some("txindex=1"))
     }
 
-    fn spender<'a>(&'a self, used: &'a ConflictKey, since: u64) -> NodeFuture<'a, Option<Bytes>> {
-        let ConflictKey::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
-        Box::pin(transaction::spender(self, spent, since))
+    async fn spender(&self, used: &ConflictKey, since: u64) -> Result<Option<Bytes>, NodeError> {
+        let ConflictKey::Output(spent) = used else { return Ok(None) };
+        transaction::spender(self, spent, since).await
     }
 
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
-        Box::pin(async move { Ok(self.raw_attempt(query).await?.map(FoundTransaction::Raw)) })
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        Ok(self.raw_attempt(query).await?.map(FoundTransaction::Raw))
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(unspent::scan(self, scope.addresses))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        unspent::scan(self, scope.addresses).await
     }
 
-    fn look_up<'a>(&'a self, outpoints: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(unspent::look_up(self, outpoints))
+    async fn look_up(&self, outpoints: &[OutPoint]) -> Result<Option<OnChainBalances>, NodeError> {
+        unspent::look_up(self, outpoints).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        Box::pin(unspent::progress(self))
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        unspent::progress(self).await
     }
 }
 

@@ -135,7 +135,7 @@ pub(super) async fn look_up(
 /// See [`ChainNode::balances_progress`](crate::ChainNode::balances_progress).
 pub(super) async fn progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
     match scan_progress(node).await {
-        Err(error) if is_unsupported(&error) => node.progress.response().await,
+        Err(error) if is_unsupported(&error) => Ok(Some(node.progress.percent())),
         response => response,
     }
 }

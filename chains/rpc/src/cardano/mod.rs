@@ -13,11 +13,12 @@ use crate::{
     TransactionStatus,
     error::absent_if,
     hash::Hash,
-    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
+    port::{IsOurs, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
 };
+use async_trait::async_trait;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::VecDeque, sync::Mutex};
@@ -154,120 +155,111 @@ fn absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     absent_if(response, |code, _| code == 404)
 }
 
+#[async_trait]
 impl ChainNode for CardanoNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async move { Ok(self.last_block().await?.0) })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(self.last_block().await?.0)
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(async move {
-            let block: Option<BlockResponse> = self.find(&format!("blocks/{height}")).await?;
-            Ok(block.map(|block| block.hash.0))
-        })
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        let block: Option<BlockResponse> = self.find(&format!("blocks/{height}")).await?;
+        Ok(block.map(|block| block.hash.0))
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.incoming_payments(height, tokens, is_ours))
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        self.incoming_payments(height, tokens, is_ours).await
     }
 
-    fn probe_routes(&self) -> NodeFuture<'_, ()> {
-        Box::pin(self.probe())
+    async fn probe_routes(&self) -> Result<(), NodeError> {
+        self.probe().await
     }
 
-    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move {
-            const METHOD: &str = "epochs/latest/parameters";
-            let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =
-                self.rpc.request(METHOD, json!({})).await?;
-            let per_output_byte = coins_per_utxo_size.and_then(|text| text.parse().ok());
-            let missing =
-                || self.rpc.malformed(METHOD, "coins_per_utxo_size is not a whole number");
-            let (_, slot) = self.last_block().await?;
-            let per_output_byte = per_output_byte.ok_or_else(missing)?;
-            Ok(chains::TxParams::new(&CardanoTxParams {
-                per_byte,
-                per_transaction,
-                per_output_byte,
-                slot,
-            }))
-        })
+    async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {
+        const METHOD: &str = "epochs/latest/parameters";
+        let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =
+            self.rpc.request(METHOD, json!({})).await?;
+        let per_output_byte = coins_per_utxo_size.and_then(|text| text.parse().ok());
+        let missing = || self.rpc.malformed(METHOD, "coins_per_utxo_size is not a whole number");
+        let (_, slot) = self.last_block().await?;
+        let per_output_byte = per_output_byte.ok_or_else(missing)?;
+        Ok(chains::TxParams::new(&CardanoTxParams {
+            per_byte,
+            per_transaction,
+            per_output_byte,
+            slot,
+        }))
     }
 
-    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(self.inspect(token))
+    async fn inspect_token(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        self.inspect(token).await
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
-        let has_script = has_script(self.network, account);
-        Box::pin(async move { Ok(has_script) })
+    async fn has_code(&self, account: &Address) -> Result<bool, NodeError> {
+        Ok(has_script(self.network, account))
     }
 
     /// Our outputs have no datum, without which only native and Plutus V3 scripts can spend (CIP-69).
-    fn estimate<'a>(
-        &'a self,
-        _from: &'a Address,
-        payment: &'a Payment,
-        _tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(async move {
-            if has_script(self.network, &payment.to)
-                && let Some(hash) = payment_credential(self.network, &payment.to)
-                && let Some(script) =
-                    self.find::<Value>(&format!("scripts/{}", hex::encode(hash))).await?
-                && let Some("plutusV1" | "plutusV2") = script.get("type").and_then(Value::as_str)
-            {
-                let reason = "it is a Plutus script that can never spend a payment without a datum";
-                return Ok(Estimate::Fails { reason: reason.to_owned() });
-            }
-            Ok(Estimate::Succeeds { gas: 0 })
-        })
+    async fn estimate(
+        &self,
+        _from: &Address,
+        payment: &Payment,
+        _tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        if has_script(self.network, &payment.to)
+            && let Some(hash) = payment_credential(self.network, &payment.to)
+            && let Some(script) =
+                self.find::<Value>(&format!("scripts/{}", hex::encode(hash))).await?
+            && let Some("plutusV1" | "plutusV2") = script.get("type").and_then(Value::as_str)
+        {
+            let reason = "it is a Plutus script that can never spend a payment without a datum";
+            return Ok(Estimate::Fails { reason: reason.to_owned() });
+        }
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(self.send(signed))
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        self.send(signed).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id).await
     }
 
-    fn is_spent<'a>(
-        &'a self,
-        _from: &'a Address,
-        spends: &'a Spends,
+    async fn is_spent(
+        &self,
+        _from: &Address,
+        spends: &Spends,
         height: u64,
-    ) -> NodeFuture<'a, Option<String>> {
-        Box::pin(self.find_spender(spends, height))
+    ) -> Result<Option<String>, NodeError> {
+        self.find_spender(spends, height).await
     }
 
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
         #[derive(Deserialize)]
         struct Response {
             cbor: Bytes,
         }
-        Box::pin(async move {
-            let Some(id) = &query.id else { return Ok(None) };
-            let response: Option<Response> = self.find(&format!("txs/{id}/cbor")).await?;
-            Ok(response.map(|response| FoundTransaction::Raw(response.cbor)))
-        })
+        let Some(id) = &query.id else { return Ok(None) };
+        let response: Option<Response> = self.find(&format!("txs/{id}/cbor")).await?;
+        Ok(response.map(|response| FoundTransaction::Raw(response.cbor)))
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(self.utxos(scope))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        self.utxos(scope).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.response()
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(Some(self.progress.percent()))
     }
 }

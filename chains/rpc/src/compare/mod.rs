@@ -21,9 +21,8 @@ pub use past::{LaterInflows, PastBalance, past_balance};
 pub use selection::{AddressSelection, SLICES, ScanBreadth, SliceRotation, is_worth_sweeping};
 
 use self::{accounts::RecordedBalances, utxos::RecordedUtxos};
-use crate::{
-    ChainNode, NftCandidates, NodeError, NodeFuture, OnChainBalances, ReadState, ScanScope,
-};
+use crate::{ChainNode, NftCandidates, NodeError, OnChainBalances, ReadState, ScanScope};
+use futures::future::BoxFuture;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -63,7 +62,7 @@ pub struct WalletScan {
     ///
     /// The flag is `true` if the node could only look up the recorded UTXOs, and so can't reveal a
     /// surplus.
-    pub response: NodeFuture<'static, Option<(OnChainBalances, bool)>>,
+    pub response: BoxFuture<'static, Result<Option<(OnChainBalances, bool)>, NodeError>>,
 }
 
 /// A copy of the recorded funds, taken when the scan begins.
@@ -144,7 +143,7 @@ impl WalletScan {
         // Saturates, so that a policy with absurdly many confirmations can't switch comparisons off.
         let height = tip.saturating_add(1).saturating_sub(confirmations.into());
         let scanner = Arc::clone(&node);
-        let response: NodeFuture<'static, _> = Box::pin(async move {
+        let response: BoxFuture<'static, Result<_, NodeError>> = Box::pin(async move {
             if let Some(on_chain_balances) = scanner.look_up(&utxos).await? {
                 return Ok(Some((on_chain_balances, true)));
             }

@@ -12,6 +12,7 @@ use crate::{
     BroadcastOutcome, IncomingPayment, IsOurs, OnChainBalance, ScannedBlock, TraceGap,
     TransactionStatus,
 };
+use async_trait::async_trait;
 use strongroom_chains::{SignedTx, TxParams};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, BlockHash, Bytes, ClientId, DepositId, Event, KeyId,
@@ -196,22 +197,23 @@ fn node(held: &[OnChainBalance]) -> StubNode {
     StubNode { tip: 11, held: held.to_vec(), status: TransactionStatus::Unknown, trace_gap: None }
 }
 
+#[async_trait]
 impl ChainNode for StubNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async { Ok(block(self.tip)) })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(block(self.tip))
     }
 
-    fn block_hash(&self, _: u64) -> NodeFuture<'_, Option<BlockHash>> {
+    async fn block_hash(&self, _: u64) -> Result<Option<BlockHash>, NodeError> {
         unreachable!()
     }
 
     /// Every block pays 10 wei to the omnibus address.
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        _: &'a Tokens,
-        _: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
+        _: &Tokens,
+        _: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let DepositSeen { address: to, asset, origin, locator, source_addresses, .. } = seen(ETH).1;
         let arrivals = vec![IncomingPayment {
             to,
@@ -229,30 +231,30 @@ impl ChainNode for StubNode {
             ignored: BTreeSet::new(),
             trace_gap,
         };
-        Box::pin(async { Ok(Some(scanned)) })
+        Ok(Some(scanned))
     }
 
-    fn tx_params(&self, _: Priority) -> NodeFuture<'_, TxParams> {
+    async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!()
     }
 
-    fn submit<'a>(&'a self, _: &'a SignedTx, _: u64) -> NodeFuture<'a, BroadcastOutcome> {
+    async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {
         unreachable!()
     }
 
-    fn status<'a>(&'a self, _: &'a Txid, _: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(async { Ok(self.status.clone()) })
+    async fn status(&self, _: &Txid, _: u64) -> Result<TransactionStatus, NodeError> {
+        Ok(self.status.clone())
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        _: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
+    async fn on_chain_balances(
+        &self,
+        _: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let held = self.held.clone();
-        Box::pin(async { Ok(Some(OnChainBalances { held, ..OnChainBalances::at(block(9)) })) })
+        Ok(Some(OnChainBalances { held, ..OnChainBalances::at(block(9)) }))
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
         unreachable!()
     }
 }

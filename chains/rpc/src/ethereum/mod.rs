@@ -17,7 +17,7 @@ mod trace;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, IsOurs, NodeError,
-    NodeFuture, OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
+    OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
     error::ResponseError,
     hash::Hash,
     port,
@@ -27,6 +27,7 @@ use crate::{
     verdict::interpret,
 };
 use alloy_primitives::U64;
+use async_trait::async_trait;
 use block::{Block, Outcome, Receipt};
 use quantity::Quantity;
 use serde::Deserialize;
@@ -204,122 +205,118 @@ impl EthereumNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for EthereumNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(Self::tip(self))
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Self::tip(self).await
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(Self::block_hash(self, height))
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Self::block_hash(self, height).await
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<port::ScannedBlock>> {
-        Box::pin(self.incoming_payments(height, tokens, is_ours))
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<port::ScannedBlock>, NodeError> {
+        self.incoming_payments(height, tokens, is_ours).await
     }
 
-    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_suggestion(priority).await?)) })
+    async fn tx_params(&self, priority: Priority) -> Result<chains::TxParams, NodeError> {
+        Ok(chains::TxParams::new(&self.fee_suggestion(priority).await?))
     }
 
     /// An account with delegated code (EIP-7702) counts too.
-    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
-        Box::pin(async move {
-            const METHOD: &str = "eth_getCode";
-            let code: String = self.rpc.request(METHOD, json!([account, "latest"])).await?;
-            let code = code.strip_prefix("0x");
-            let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
-            Ok(!code.is_empty())
-        })
+    async fn has_code(&self, account: &Address) -> Result<bool, NodeError> {
+        const METHOD: &str = "eth_getCode";
+        let code: String = self.rpc.request(METHOD, json!([account, "latest"])).await?;
+        let code = code.strip_prefix("0x");
+        let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
+        Ok(!code.is_empty())
     }
 
-    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(self.inspect(token))
+    async fn inspect_token(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        self.inspect(token).await
     }
 
-    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(token::unsupported_reason(self, token))
+    async fn unsupported_reason(&self, token: &Token) -> Result<Option<&'static str>, NodeError> {
+        token::unsupported_reason(self, token).await
     }
 
-    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
-        Box::pin(self.detect_freeze(query))
+    async fn is_frozen(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        self.detect_freeze(query).await
     }
 
-    fn estimate<'a>(
-        &'a self,
-        from: &'a Address,
-        payment: &'a Payment,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.simulate_payment(from, payment, tokens))
+    async fn estimate(
+        &self,
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        self.simulate_payment(from, payment, tokens).await
     }
 
-    fn estimate_call<'a>(
-        &'a self,
-        caller: &'a Address,
-        intent: &'a Intent,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.simulate_intent(caller, intent, tokens))
+    async fn estimate_call(
+        &self,
+        caller: &Address,
+        intent: &Intent,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        self.simulate_intent(caller, intent, tokens).await
     }
 
-    fn tokens_spent<'a>(
-        &'a self,
-        caller: &'a Address,
-        id: &'a Txid,
-        block: &'a BlockRef,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Option<AssetAmounts>> {
-        Box::pin(self.tokens_spent_by_call(caller, id, block, tokens))
+    async fn tokens_spent(
+        &self,
+        caller: &Address,
+        id: &Txid,
+        block: &BlockRef,
+        tokens: &Tokens,
+    ) -> Result<Option<AssetAmounts>, NodeError> {
+        self.tokens_spent_by_call(caller, id, block, tokens).await
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(Self::submit(self, signed))
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        Self::submit(self, signed).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id).await
     }
 
-    fn is_spent<'a>(
-        &'a self,
-        from: &'a Address,
-        spends: &'a Spends,
+    async fn is_spent(
+        &self,
+        from: &Address,
+        spends: &Spends,
         height: u64,
-    ) -> NodeFuture<'a, Option<String>> {
-        Box::pin(async move {
-            let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
-            let request = json!([from, U64::from(height)]);
-            let Quantity::<u64>(next) =
-                self.rpc.request("eth_getTransactionCount", request).await?;
-            let used = format!("account nonce {nonce} of the wallet is used");
-            Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
-        })
+    ) -> Result<Option<String>, NodeError> {
+        let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
+        let request = json!([from, U64::from(height)]);
+        let Quantity::<u64>(next) = self.rpc.request("eth_getTransactionCount", request).await?;
+        let used = format!("account nonce {nonce} of the wallet is used");
+        Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
     }
 
-    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
-        Box::pin(self.explain_failure(id))
+    async fn failure(&self, id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {
+        self.explain_failure(id).await
     }
 
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
-        Box::pin(self.find_by_nonce(query))
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        self.find_by_nonce(query).await
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(self.balances(scope))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        self.balances(scope).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.response()
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(Some(self.progress.percent()))
     }
 }

@@ -10,10 +10,11 @@ use crate::{
     BroadcastOutcome, ChainNode, Endpoint, NodeError, RejectionReason, ScanScope,
     TransactionStatus,
     collector::PaymentCollector,
-    port::{IsOurs, Liquidity, NodeFuture, OnChainBalances, PendingReason, ScannedBlock},
+    port::{IsOurs, Liquidity, OnChainBalances, PendingReason, ScannedBlock},
     transport::{ChainIdCheck, RpcStyle, Transport},
     verdict::Verdict,
 };
+use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use strongroom_chains::{
@@ -114,138 +115,121 @@ impl LightningNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for LightningNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async move { Ok(self.status().await?.last) })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(self.status().await?.last)
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(async move {
-            if height == 0 {
-                return Ok(Some(genesis_block().hash));
-            }
-            Ok(self.event(height).await?.map(|event| event.at.hash))
-        })
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        if height == 0 {
+            return Ok(Some(genesis_block().hash));
+        }
+        Ok(self.event(height).await?.map(|event| event.at.hash))
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(async move {
-            let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
-            if height == 0 {
-                return Ok(Some(payments.into_block(genesis_block(), None)));
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
+        if height == 0 {
+            return Ok(Some(payments.into_block(genesis_block(), None)));
+        }
+        let Some(event) = self.event(height).await? else { return Ok(None) };
+        // `arrival` is the incoming payment, or `None` if the event is a completed instruction.
+        // `locator` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
+        // an on-chain payment to the node.
+        if let Some(GateDeposit { to, amount, locator }) = event.arrival
+            && (payments.is_ours)(&to)
+        {
+            // A Lightning payment doesn't identify its payer.
+            payments.add(Payment { asset: self.network.native_asset(), to, amount }, locator, None);
+        }
+        Ok(Some(payments.into_block(event.at, Some(event.previous))))
+    }
+
+    async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {
+        let GateStatus { now, .. } = self.status().await?;
+        Ok(chains::TxParams::new(&LightningTxParams { now }))
+    }
+
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        let body = signed.raw.as_slice().to_vec();
+        Ok(match self.post("orders", "application/octet-stream", body).await? {
+            InstructionProgress::Pending { .. } | InstructionProgress::Done { .. } => {
+                BroadcastOutcome::Accepted
             }
-            let Some(event) = self.event(height).await? else { return Ok(None) };
-            // `arrival` is the incoming payment, or `None` if the event is a completed instruction.
-            // `locator` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
-            // an on-chain payment to the node.
-            if let Some(GateDeposit { to, amount, locator }) = event.arrival
-                && (payments.is_ours)(&to)
-            {
-                // A Lightning payment doesn't identify its payer.
-                payments.add(
-                    Payment { asset: self.network.native_asset(), to, amount },
-                    locator,
-                    None,
-                );
+            InstructionProgress::Failed { reason, message } => {
+                let reason = match reason {
+                    InstructionFailure::Expired => RejectionReason::Expired,
+                    InstructionFailure::Capacity | InstructionFailure::NoRoute => {
+                        RejectionReason::Undeliverable
+                    }
+                    InstructionFailure::Invalid => RejectionReason::Invalid,
+                };
+                Verdict::Rejected(reason).with_message(&message)
             }
-            Ok(Some(payments.into_block(event.at, Some(event.previous))))
+            InstructionProgress::Unknown => {
+                return Err(self.rpc.malformed("orders", "it has lost the order"));
+            }
         })
     }
 
-    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move {
-            let GateStatus { now, .. } = self.status().await?;
-            Ok(chains::TxParams::new(&LightningTxParams { now }))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.progress(id).await
+    }
+
+    async fn waits_for(&self, id: &Txid) -> Result<Option<PendingReason>, NodeError> {
+        Ok(match self.get(&format!("orders/{id}")).await? {
+            InstructionProgress::Pending { waits_for: reason, action } => {
+                Some(PendingReason { reason, action })
+            }
+            InstructionProgress::Done { .. } => {
+                // The gate has completed the instruction. The transfer remains pending only
+                // until the server records its confirmation in the event log.
+                let reason = "the node has done it, and the log notes it next".to_owned();
+                Some(PendingReason { reason, action: None })
+            }
+            InstructionProgress::Unknown | InstructionProgress::Failed { .. } => None,
         })
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(async move {
-            let body = signed.raw.as_slice().to_vec();
-            Ok(match self.post("orders", "application/octet-stream", body).await? {
-                InstructionProgress::Pending { .. } | InstructionProgress::Done { .. } => {
-                    BroadcastOutcome::Accepted
-                }
-                InstructionProgress::Failed { reason, message } => {
-                    let reason = match reason {
-                        InstructionFailure::Expired => RejectionReason::Expired,
-                        InstructionFailure::Capacity | InstructionFailure::NoRoute => {
-                            RejectionReason::Undeliverable
-                        }
-                        InstructionFailure::Invalid => RejectionReason::Invalid,
-                    };
-                    Verdict::Rejected(reason).with_message(&message)
-                }
-                InstructionProgress::Unknown => {
-                    return Err(self.rpc.malformed("orders", "it has lost the order"));
-                }
-            })
-        })
-    }
-
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.progress(id))
-    }
-
-    fn waits_for<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
-        Box::pin(async move {
-            Ok(match self.get(&format!("orders/{id}")).await? {
-                InstructionProgress::Pending { waits_for: reason, action } => {
-                    Some(PendingReason { reason, action })
-                }
-                InstructionProgress::Done { .. } => {
-                    // The gate has completed the instruction. The transfer remains pending only
-                    // until the server records its confirmation in the event log.
-                    let reason = "the node has done it, and the log notes it next".to_owned();
-                    Some(PendingReason { reason, action: None })
-                }
-                InstructionProgress::Unknown | InstructionProgress::Failed { .. } => None,
-            })
-        })
-    }
-
-    fn request_payment<'a>(
-        &'a self,
-        to: &'a Address,
+    async fn request_payment(
+        &self,
+        to: &Address,
         amount: Amount,
-    ) -> NodeFuture<'a, Option<PaymentRequest>> {
-        Box::pin(async move { self.invoice(to, amount).await.map(Some) })
+    ) -> Result<Option<PaymentRequest>, NodeError> {
+        self.invoice(to, amount).await.map(Some)
     }
 
-    fn liquidity(&self) -> NodeFuture<'_, Option<Liquidity>> {
-        Box::pin(async move {
-            let GateStatus { node, funding, can_send, can_receive, .. } = self.status().await?;
-            let GateFunds { total, in_channels, in_limbo, .. } = self.get("funds").await?;
-            let liquidity =
-                Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
-            Ok(Some(liquidity))
-        })
+    async fn liquidity(&self) -> Result<Option<Liquidity>, NodeError> {
+        let GateStatus { node, funding, can_send, can_receive, .. } = self.status().await?;
+        let GateFunds { total, in_channels, in_limbo, .. } = self.get("funds").await?;
+        let liquidity =
+            Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
+        Ok(Some(liquidity))
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(async move {
-            let address = self.status().await?.wallet;
-            let GateFunds { at, total, .. } = self.get("funds").await?;
-            let mut on_chain_balances = OnChainBalances::at(at);
-            if scope.addresses.contains(&address) {
-                on_chain_balances.add(&address, self.network.native_asset(), Some(total));
-            }
-            Ok(Some(on_chain_balances))
-        })
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        let address = self.status().await?.wallet;
+        let GateFunds { at, total, .. } = self.get("funds").await?;
+        let mut on_chain_balances = OnChainBalances::at(at);
+        if scope.addresses.contains(&address) {
+            on_chain_balances.add(&address, self.network.native_asset(), Some(total));
+        }
+        Ok(Some(on_chain_balances))
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
         // `on_chain_balances` makes just two requests, so there is no progress to measure. `None`
         // would mean that no scan is running, and the caller would soon stop waiting for the
         // result.
-        Box::pin(async { Ok(Some(0)) })
+        Ok(Some(0))
     }
 }

@@ -17,10 +17,11 @@ mod submission;
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, LosingOutcome, NodeError,
     ScanScope, TokenInspection, TransactionStatus,
-    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
+    port::{IsOurs, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
 };
+use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -219,91 +220,90 @@ impl SolanaNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for SolanaNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async move {
-            let height = self.last_slot().await?;
-            let hash = self.hash_at(height).await?;
-            let hash = hash.ok_or_else(|| self.rpc.unavailable("it lacks its last block"))?;
-            Ok(BlockRef { height, hash })
-        })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        let height = self.last_slot().await?;
+        let hash = self.hash_at(height).await?;
+        let hash = hash.ok_or_else(|| self.rpc.unavailable("it lacks its last block"))?;
+        Ok(BlockRef { height, hash })
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(self.hash_at(height))
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        self.hash_at(height).await
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.incoming_payments(height, tokens, is_ours))
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        self.incoming_payments(height, tokens, is_ours).await
     }
 
-    fn tx_params(&self, priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.current_tx_params(priority).await?)) })
+    async fn tx_params(&self, priority: Priority) -> Result<chains::TxParams, NodeError> {
+        Ok(chains::TxParams::new(&self.current_tx_params(priority).await?))
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
-        Box::pin(self.is_program_owned(account))
+    async fn has_code(&self, account: &Address) -> Result<bool, NodeError> {
+        self.is_program_owned(account).await
     }
 
-    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(self.inspect(token))
+    async fn inspect_token(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        self.inspect(token).await
     }
 
-    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(Self::unsupported_reason(self, token.id.contract()))
+    async fn unsupported_reason(&self, token: &Token) -> Result<Option<&'static str>, NodeError> {
+        Self::unsupported_reason(self, token.id.contract()).await
     }
 
-    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
-        Box::pin(self.detect_freeze(query))
+    async fn is_frozen(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        self.detect_freeze(query).await
     }
 
-    fn estimate<'a>(
-        &'a self,
-        from: &'a Address,
-        payment: &'a Payment,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.simulate_payment(from, payment, tokens))
+    async fn estimate(
+        &self,
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        self.simulate_payment(from, payment, tokens).await
     }
 
-    fn simulate<'a>(&'a self, unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.run(unsigned))
+    async fn simulate(&self, unsigned: &Bytes) -> Result<Estimate, NodeError> {
+        self.run(unsigned).await
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(self.send(signed))
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        self.send(signed).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id).await
     }
 
-    fn spender<'a>(&'a self, used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
-        let ConflictKey::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
-        Box::pin(self.receipt_creator(receipt))
+    async fn spender(&self, used: &ConflictKey, _since: u64) -> Result<Option<Bytes>, NodeError> {
+        let ConflictKey::Receipt(receipt) = used else { return Ok(None) };
+        self.receipt_creator(receipt).await
     }
 
-    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
-        Box::pin(self.explain_failure(id))
+    async fn failure(&self, id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {
+        self.explain_failure(id).await
     }
 
-    fn losing_outcome<'a>(&'a self, signed: &'a SignedTx) -> NodeFuture<'a, LosingOutcome> {
-        Box::pin(self.find_lost_fee(signed))
+    async fn losing_outcome(&self, signed: &SignedTx) -> Result<LosingOutcome, NodeError> {
+        self.find_lost_fee(signed).await
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(self.balances(scope))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        self.balances(scope).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.response()
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(Some(self.progress.percent()))
     }
 }

@@ -14,11 +14,12 @@ use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
     TokenInspection, TransactionStatus,
     error::absent_if,
-    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
+    port::{IsOurs, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
 };
+use async_trait::async_trait;
 use block::Header;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -76,101 +77,98 @@ impl StarknetNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for StarknetNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async move { Ok(self.last_block().await?.at()) })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(self.last_block().await?.at())
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(async move { Ok(self.header(&at(height)).await?.map(|header| header.at().hash)) })
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Ok(self.header(&at(height)).await?.map(|header| header.at().hash))
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.incoming_payments(height, tokens, is_ours))
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        self.incoming_payments(height, tokens, is_ours).await
     }
 
-    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move {
-            let prices = self.last_block().await?.prices();
-            let unknown = || self.rpc.unavailable("it reports no valid gas prices");
-            Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
-        })
+    async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {
+        let prices = self.last_block().await?.prices();
+        let unknown = || self.rpc.unavailable("it reports no valid gas prices");
+        Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
     }
 
-    fn missing_account_class(&self) -> NodeFuture<'_, Option<String>> {
-        Box::pin(self.undeclared_account_class())
+    async fn missing_account_class(&self) -> Result<Option<String>, NodeError> {
+        self.undeclared_account_class().await
     }
 
-    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(self.inspect(token))
+    async fn inspect_token(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        self.inspect(token).await
     }
 
-    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
-        Box::pin(self.detect_freeze(query))
+    async fn is_frozen(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        self.detect_freeze(query).await
     }
 
-    fn estimate<'a>(
-        &'a self,
-        from: &'a Address,
-        payment: &'a Payment,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.simulate_payment(from, payment, tokens))
+    async fn estimate(
+        &self,
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        self.simulate_payment(from, payment, tokens).await
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(self.send(signed))
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        self.send(signed).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id).await
     }
 
-    fn is_spent<'a>(
-        &'a self,
-        from: &'a Address,
-        spends: &'a Spends,
+    async fn is_spent(
+        &self,
+        from: &Address,
+        spends: &Spends,
         height: u64,
-    ) -> NodeFuture<'a, Option<String>> {
-        Box::pin(async move {
-            let Spends::AccountNonce(number) = spends else { return Ok(None) };
-            // On-chain nonces are 1 higher than those in the event log, because the account's
-            // deployment uses nonce 0.
-            let nonce = self.nonce(&self.word(from)?, &at(height)).await?.unwrap_or_default();
-            let next = nonce.saturating_sub(1);
-            Ok((next > *number).then(|| {
+    ) -> Result<Option<String>, NodeError> {
+        let Spends::AccountNonce(number) = spends else { return Ok(None) };
+        // On-chain nonces are 1 higher than those in the event log, because the account's
+        // deployment uses nonce 0.
+        let nonce = self.nonce(&self.word(from)?, &at(height)).await?.unwrap_or_default();
+        let next = nonce.saturating_sub(1);
+        Ok((next > *number).then(|| {
             format!(
                 "account nonce {number} of the wallet is used. The account's next nonce is {next}, which \
                  the network counts as {nonce}"
             )
         }))
-        })
     }
 
-    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
-        Box::pin(self.explain_failure(id))
+    async fn failure(&self, id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {
+        self.explain_failure(id).await
     }
 
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
-        Box::pin(self.find_signature(query))
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        self.find_signature(query).await
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(self.balances(scope))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        self.balances(scope).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.response()
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(Some(self.progress.percent()))
     }
 }

@@ -15,11 +15,12 @@ mod submission;
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
     TokenInspection, TransactionStatus,
-    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
+    port::{IsOurs, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
 };
+use async_trait::async_trait;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::TronTxParams};
@@ -86,104 +87,99 @@ impl TronNode {
     }
 }
 
+#[async_trait]
 impl ChainNode for TronNode {
-    fn tip(&self) -> NodeFuture<'_, BlockRef> {
-        Box::pin(async move { Ok(self.last_block().await?.at()) })
+    async fn tip(&self) -> Result<BlockRef, NodeError> {
+        Ok(self.last_block().await?.at())
     }
 
-    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
-        Box::pin(async move { Ok(self.block_ref(height).await?.map(|block| block.hash)) })
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Ok(self.block_ref(height).await?.map(|block| block.hash))
     }
 
-    fn block<'a>(
-        &'a self,
+    async fn block(
+        &self,
         height: u64,
-        tokens: &'a Tokens,
-        is_ours: IsOurs<'a>,
-    ) -> NodeFuture<'a, Option<ScannedBlock>> {
-        Box::pin(self.incoming_payments(height, tokens, is_ours))
+        tokens: &Tokens,
+        is_ours: IsOurs<'_>,
+    ) -> Result<Option<ScannedBlock>, NodeError> {
+        self.incoming_payments(height, tokens, is_ours).await
     }
 
-    fn finalized_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
-        Box::pin(async move {
-            let time_ms = self.last_block().await?.time_ms();
-            Ok(Some(Timestamp::from_micros(time_ms.saturating_mul(1_000))))
-        })
+    async fn finalized_time(&self) -> Result<Option<Timestamp>, NodeError> {
+        let time_ms = self.last_block().await?.time_ms();
+        Ok(Some(Timestamp::from_micros(time_ms.saturating_mul(1_000))))
     }
 
-    fn tx_params(&self, _priority: Priority) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move {
-            let last = self.last_block().await?;
-            let parameters: Parameters = self.query("wallet/getchainparameters", json!({})).await?;
-            let price =
-                parameters.chain_parameter.iter().find(|parameter| parameter.key == "getEnergyFee");
-            let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
-            let missing = || self.rpc.unavailable("it doesn't know the price of energy");
-            let energy_price = price.ok_or_else(missing)?;
-            let tx_params =
-                TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
-            Ok(chains::TxParams::new(&tx_params))
-        })
+    async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {
+        let last = self.last_block().await?;
+        let parameters: Parameters = self.query("wallet/getchainparameters", json!({})).await?;
+        let price =
+            parameters.chain_parameter.iter().find(|parameter| parameter.key == "getEnergyFee");
+        let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
+        let missing = || self.rpc.unavailable("it doesn't know the price of energy");
+        let energy_price = price.ok_or_else(missing)?;
+        let tx_params =
+            TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
+        Ok(chains::TxParams::new(&tx_params))
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
-        Box::pin(self.is_contract(account))
+    async fn has_code(&self, account: &Address) -> Result<bool, NodeError> {
+        self.is_contract(account).await
     }
 
-    fn inspect_token<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, TokenInspection> {
-        Box::pin(self.inspect(token))
+    async fn inspect_token(&self, token: &Token) -> Result<TokenInspection, NodeError> {
+        self.inspect(token).await
     }
 
-    fn unsupported_reason<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(self.detect_rebasing(token.id.contract()))
+    async fn unsupported_reason(&self, token: &Token) -> Result<Option<&'static str>, NodeError> {
+        self.detect_rebasing(token.id.contract()).await
     }
 
-    fn is_frozen<'a>(&'a self, query: FreezeQuery<'a>) -> NodeFuture<'a, bool> {
-        Box::pin(self.detect_freeze(query))
+    async fn is_frozen(&self, query: FreezeQuery<'_>) -> Result<bool, NodeError> {
+        self.detect_freeze(query).await
     }
 
-    fn estimate<'a>(
-        &'a self,
-        from: &'a Address,
-        payment: &'a Payment,
-        tokens: &'a Tokens,
-    ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.estimate_payment(from, payment, tokens))
+    async fn estimate(
+        &self,
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        self.estimate_payment(from, payment, tokens).await
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
-        Box::pin(self.send(signed))
+    async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
+        self.send(signed).await
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
-        Box::pin(self.transaction_status(id))
+    async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
+        self.transaction_status(id).await
     }
 
-    fn failure<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<ExecutionFailure>> {
-        Box::pin(self.explain_failure(id))
+    async fn failure(&self, id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {
+        self.explain_failure(id).await
     }
 
-    fn find_attempt<'a>(
-        &'a self,
-        query: &'a AttemptQuery,
-    ) -> NodeFuture<'a, Option<FoundTransaction>> {
-        Box::pin(async move {
-            let Some(id) = &query.id else { return Ok(None) };
-            let sent: Option<Value> =
-                self.find("wallet/gettransactionbyid", json!({ "value": id })).await?;
-            let digits = sent.as_ref().and_then(|sent| sent.pointer("/signature/0")?.as_str());
-            Ok(digits.and_then(FoundTransaction::from_signature))
-        })
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        let Some(id) = &query.id else { return Ok(None) };
+        let sent: Option<Value> =
+            self.find("wallet/gettransactionbyid", json!({ "value": id })).await?;
+        let digits = sent.as_ref().and_then(|sent| sent.pointer("/signature/0")?.as_str());
+        Ok(digits.and_then(FoundTransaction::from_signature))
     }
 
-    fn on_chain_balances<'a>(
-        &'a self,
-        scope: ScanScope<'a>,
-    ) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(self.balances(scope))
+    async fn on_chain_balances(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
+        self.balances(scope).await
     }
 
-    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.response()
+    async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
+        Ok(Some(self.progress.percent()))
     }
 }

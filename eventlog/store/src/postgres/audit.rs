@@ -1,11 +1,11 @@
 //! Read-only access to a PostgreSQL log for audit tools, possibly while a server writes to it.
 
+use async_trait::async_trait;
 use sqlx::postgres::PgConnection;
 use strongroom_eventlog::{Head, Position};
 
 use super::query;
 use super::session::Target;
-use crate::log::BoxFuture;
 use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
@@ -27,22 +27,17 @@ impl PostgresAudit {
     }
 }
 
+#[async_trait]
 impl RawLog for PostgresAudit {
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-        Box::pin(async { Ok(query::heads(&mut self.db).await?.0) })
+    async fn head(&mut self) -> Result<Head, ReadError> {
+        Ok(query::heads(&mut self.db).await?.0)
     }
 
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
-        Box::pin(async move {
-            Ok(query::rows_from(&mut self.db, after.saturating_add(1), limit).await?.rows)
-        })
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
+        Ok(query::rows_from(&mut self.db, after.saturating_add(1), limit).await?.rows)
     }
 
-    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(query::outcomes(&mut self.db, after))
+    async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+        query::outcomes(&mut self.db, after).await
     }
 }

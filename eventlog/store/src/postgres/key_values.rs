@@ -4,6 +4,7 @@
 //! The table is in the `strongroom_state` schema of the log's database. All servers of the log
 //! share it, and auditors have no access to it.
 
+use async_trait::async_trait;
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
 
@@ -13,7 +14,6 @@ use super::session::Target;
 use crate::key_values::{
     GET, KeyValueChange, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted,
 };
-use crate::log::BoxFuture;
 use crate::open::{OpenError, StoreOptions};
 
 /// Initializes each connection. The timeouts are short because a server that stalls mid-write holds
@@ -35,43 +35,40 @@ impl PostgresKeyValues {
     }
 }
 
+#[async_trait]
 impl KeyValues for PostgresKeyValues {
-    fn get<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredValue>, KeyValuesError>> {
+    async fn get(&self, key: &str) -> Result<Option<StoredValue>, KeyValuesError> {
         let key = key.to_owned();
-        Box::pin(self.connections.run::<_, KeyValuesError>(move |db| {
-            Box::pin(async move {
-                let row = sqlx::query(GET).bind(key).fetch_optional(db).await?;
-                Ok(row.as_ref().map(stored).transpose()?)
-            })
-        }))
-    }
-
-    fn list<'a>(
-        &'a self,
-        prefix: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<StoredValue>, KeyValuesError>> {
-        let range = [prefix.to_owned(), end(prefix)];
-        Box::pin(self.connections.run::<_, KeyValuesError>(move |db| {
-            Box::pin(async move {
-                let [first, end] = range;
-                let rows = sqlx::query(LIST).bind(first).bind(end).fetch_all(db).await?;
-                Ok(rows.iter().map(stored).collect::<Result<Vec<_>, _>>()?)
-            })
-        }))
-    }
-
-    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
-        Box::pin(async move {
-            let changes = sorted(changes)?;
-            self.connections
-                .run::<_, KeyValuesError>(move |db| {
-                    Box::pin(async move { Ok(replicated(Box::pin(write(db, &changes))).await?) })
+        self.connections
+            .run::<_, KeyValuesError>(move |db| {
+                Box::pin(async move {
+                    let row = sqlx::query(GET).bind(key).fetch_optional(db).await?;
+                    Ok(row.as_ref().map(stored).transpose()?)
                 })
-                .await
-        })
+            })
+            .await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<StoredValue>, KeyValuesError> {
+        let range = [prefix.to_owned(), end(prefix)];
+        self.connections
+            .run::<_, KeyValuesError>(move |db| {
+                Box::pin(async move {
+                    let [first, end] = range;
+                    let rows = sqlx::query(LIST).bind(first).bind(end).fetch_all(db).await?;
+                    Ok(rows.iter().map(stored).collect::<Result<Vec<_>, _>>()?)
+                })
+            })
+            .await
+    }
+
+    async fn write(&self, changes: Vec<KeyValueChange>) -> Result<bool, KeyValuesError> {
+        let changes = sorted(changes)?;
+        self.connections
+            .run::<_, KeyValuesError>(move |db| {
+                Box::pin(async move { Ok(replicated(Box::pin(write(db, &changes))).await?) })
+            })
+            .await
     }
 }
 

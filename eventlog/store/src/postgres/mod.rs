@@ -16,6 +16,7 @@ mod writer;
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use strongroom_eventlog::{Digest, Head, Position, Tile};
 
 use tokio::sync::{oneshot, watch};
@@ -113,6 +114,7 @@ fn write_log(
     }
 }
 
+#[async_trait]
 impl AppendLog for PostgresLog {
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>> {
         self.queue.append(append, payload::check)
@@ -122,8 +124,8 @@ impl AppendLog for PostgresLog {
         self.queue.stop_reason()
     }
 
-    fn commits_without_replica(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
-        Box::pin(self.reading.readers.run(|db| Box::pin(query::commits_without_replica(db))))
+    async fn commits_without_replica(&self) -> Result<bool, ReadError> {
+        self.reading.readers.run(|db| Box::pin(query::commits_without_replica(db))).await
     }
 }
 
@@ -133,69 +135,54 @@ impl SplitLog for PostgresLog {
     }
 }
 
+#[async_trait]
 impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
         // Sample the head before the query, so that every entry up to it must be found.
         let durable = self.head().position;
         if let Some(page) = self.recent.page(from, limit, durable) {
-            return Box::pin(std::future::ready(Ok(page)));
+            return Ok(page);
         }
-        let reading: BoxFuture<'_, Result<Vec<Record>, ReadError>> = Box::pin(
-            self.readers.run(move |db| Box::pin(query::read_from(db, from, limit, durable))),
-        );
-        Box::pin(async move {
-            let mut page = reading.await?;
-            // Hide entries past our head: the database also shows a commit whose wait for the
-            // replica was canceled.
-            let head = self.head().position;
-            page.retain(|record| record.entry.position <= head);
-            Ok(page)
-        })
+        let mut page = self
+            .readers
+            .run(move |db| Box::pin(query::read_from(db, from, limit, durable)))
+            .await?;
+        // Hide entries past our head: the database also shows a commit whose wait for the
+        // replica was canceled.
+        let head = self.head().position;
+        page.retain(|record| record.entry.position <= head);
+        Ok(page)
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
         let caller = caller.to_owned();
         let key = key.to_owned();
-        let reading: BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> = Box::pin(
-            self.readers
-                .run(move |db| Box::pin(async move { query::outcome(db, &caller, &key).await })),
-        );
-        Box::pin(async move {
-            let outcome = reading.await?;
-            // Wait until the entry is durable. Otherwise a retry could be acknowledged although its
-            // commit has reached no replica.
-            if let Some(position) = outcome.as_ref().and_then(|outcome| outcome.position) {
-                let mut heads = self.heads.clone();
-                if heads.wait_for(|head| head.position >= position).await.is_err() {
-                    let reason = "the log stopped before this request was durable".to_owned();
-                    return Err(ReadError::Unavailable { reason });
-                }
+        let outcome = self
+            .readers
+            .run(move |db| Box::pin(async move { query::outcome(db, &caller, &key).await }))
+            .await?;
+        // Wait until the entry is durable. Otherwise a retry could be acknowledged although its
+        // commit has reached no replica.
+        if let Some(position) = outcome.as_ref().and_then(|outcome| outcome.position) {
+            let mut heads = self.heads.clone();
+            if heads.wait_for(|head| head.position >= position).await.is_err() {
+                let reason = "the log stopped before this request was durable".to_owned();
+                return Err(ReadError::Unavailable { reason });
             }
-            Ok(outcome)
-        })
+        }
+        Ok(outcome)
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
         let (tiles, recent) = (tiles.to_vec(), self.recent.clone());
         let durable = self.head().position;
-        Box::pin(self.readers.run(move |db| {
-            Box::pin(async move { tree::tiles(db, &recent, &tiles, durable).await })
-        }))
+        self.readers
+            .run(move |db| Box::pin(async move { tree::tiles(db, &recent, &tiles, durable).await }))
+            .await
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

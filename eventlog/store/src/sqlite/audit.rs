@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use async_trait::async_trait;
 use rusqlite::Connection;
 use strongroom_eventlog::{Head, Position};
 
-use crate::log::{BoxFuture, RawLog, RawOutcome, RawRow};
+use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::OpenError;
 use crate::read::ReadError;
 use crate::sqlite::{query, schema};
@@ -34,20 +35,17 @@ impl SqliteAudit {
 }
 
 /// Reads block the caller's thread, which is acceptable because pages are small.
+#[async_trait]
 impl RawLog for SqliteAudit {
-    fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
-        Box::pin(std::future::ready(Self::head(self)))
+    async fn head(&mut self) -> Result<Head, ReadError> {
+        Self::head(self)
     }
 
-    fn raw_after(
-        &mut self,
-        after: i64,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>> {
-        Box::pin(std::future::ready(Self::raw_after(self, after, limit)))
+    async fn raw_after(&mut self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
+        Self::raw_after(self, after, limit)
     }
 
-    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(async move { query::outcomes(&self.db, after) })
+    async fn outcomes(&mut self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+        query::outcomes(&self.db, after)
     }
 }

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use rusqlite::{Connection, OptionalExtension, Row, TransactionBehavior, params, params_from_iter};
 
 use super::{schema, sync_directory};
 use crate::key_values::{
     GET, KeyValueChange, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted,
 };
-use crate::log::BoxFuture;
 use crate::open::OpenError;
 
 const TABLE: &str = "
@@ -51,38 +51,30 @@ impl SqliteKeyValues {
     }
 }
 
+#[async_trait]
 impl KeyValues for SqliteKeyValues {
-    fn get<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredValue>, KeyValuesError>> {
-        Box::pin(async move {
-            // Fast path: every API request looks up its token, which is cheaper than a thread
-            // handoff. But don't block on the mutex, because a write may hold it during an fsync.
-            if let Ok(db) = self.db.try_lock() {
-                return read(&db, key).map_err(|error| KeyValuesError(error.to_string()));
-            }
-            let key = key.to_owned();
-            self.run(move |db| read(db, &key)).await
-        })
+    async fn get(&self, key: &str) -> Result<Option<StoredValue>, KeyValuesError> {
+        // Fast path: every API request looks up its token, which is cheaper than a thread
+        // handoff. But don't block on the mutex, because a write may hold it during an fsync.
+        if let Ok(db) = self.db.try_lock() {
+            return read(&db, key).map_err(|error| KeyValuesError(error.to_string()));
+        }
+        let key = key.to_owned();
+        self.run(move |db| read(db, &key)).await
     }
 
-    fn list<'a>(
-        &'a self,
-        prefix: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<StoredValue>, KeyValuesError>> {
+    async fn list(&self, prefix: &str) -> Result<Vec<StoredValue>, KeyValuesError> {
         let range = [prefix.to_owned(), end(prefix)];
-        Box::pin(self.run(move |db| {
+        self.run(move |db| {
             let mut statement = db.prepare_cached(&with_sqlite_parameters(LIST))?;
             statement.query_map(range, read_stored)?.collect::<rusqlite::Result<Vec<_>>>()
-        }))
+        })
+        .await
     }
 
-    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
-        Box::pin(async move {
-            let changes = sorted(changes)?;
-            self.run(move |db| write(db, &changes)).await
-        })
+    async fn write(&self, changes: Vec<KeyValueChange>) -> Result<bool, KeyValuesError> {
+        let changes = sorted(changes)?;
+        self.run(move |db| write(db, &changes)).await
     }
 }
 

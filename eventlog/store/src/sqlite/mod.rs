@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use async_trait::async_trait;
 use committer::Committer;
 use read_only::ReadOnlyError;
 use rusqlite::Connection;
@@ -122,42 +123,28 @@ impl SplitLog for SqliteLog {
 }
 
 /// Reads block the caller's thread, because reading a page takes no longer than a thread handoff.
+#[async_trait]
 impl ReadLog for ReadHalf {
     fn head(&self) -> Head {
         *self.heads.borrow()
     }
 
-    fn read_from(
-        &self,
-        from: Position,
-        limit: usize,
-    ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        Box::pin(async move {
-            // Sample the head before the query, so that every entry up to it must be found.
-            let durable = self.head().position;
-            if let Some(page) = self.recent.page(from, limit, durable) {
-                return Ok(page);
-            }
-            self.pool.with(|db| query::read_from(db, from, limit, durable))
-        })
+    async fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        // Sample the head before the query, so that every entry up to it must be found.
+        let durable = self.head().position;
+        if let Some(page) = self.recent.page(from, limit, durable) {
+            return Ok(page);
+        }
+        self.pool.with(|db| query::read_from(db, from, limit, durable))
     }
 
-    fn outcome<'a>(
-        &'a self,
-        caller: &'a str,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
-        Box::pin(async move { self.pool.with(|db| query::outcome(db, caller, key)) })
+    async fn outcome(&self, caller: &str, key: &str) -> Result<Option<StoredOutcome>, ReadError> {
+        self.pool.with(|db| query::outcome(db, caller, key))
     }
 
-    fn tiles<'a>(
-        &'a self,
-        tiles: &'a [Tile],
-    ) -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>> {
-        Box::pin(async move {
-            let durable = self.head().position;
-            self.pool.with(|db| tree::tiles(db, &self.recent, tiles, durable))
-        })
+    async fn tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<Digest>>, ReadError> {
+        let durable = self.head().position;
+        self.pool.with(|db| tree::tiles(db, &self.recent, tiles, durable))
     }
 
     fn subscribe(&self, from: Position) -> Subscription {

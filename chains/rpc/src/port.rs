@@ -132,12 +132,10 @@ pub trait ChainNode: Any + Send + Sync {
     /// Simulates a payment of the native asset or one of `tokens`.
     async fn estimate(
         &self,
-        _from: &Address,
-        _payment: &Payment,
-        _tokens: &Tokens,
-    ) -> Result<Estimate, NodeError> {
-        Ok(Estimate::Succeeds { gas: 0 })
-    }
+        from: &Address,
+        payment: &Payment,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError>;
 
     /// Simulates the contract call that an intent describes.
     async fn estimate_call(
@@ -164,9 +162,7 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// Simulates a complete unsigned transaction, for networks where [`Self::estimate`] can't
     /// determine whether it would succeed.
-    async fn simulate(&self, _unsigned: &Bytes) -> Result<Estimate, NodeError> {
-        Ok(Estimate::Succeeds { gas: 0 })
-    }
+    async fn simulate(&self, unsigned: &Bytes) -> Result<Estimate, NodeError>;
 
     /// Broadcasts a signed transaction.
     ///

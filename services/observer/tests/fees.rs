@@ -7,10 +7,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use strongroom_chains::{SignedTx, TxParams};
+use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Amount, BlockHash, Bytes, ChainEvidence, Command, Digest, Network, Priority, ProposalId, State,
-    Timestamp, Tokens, Txid, UserId, approval_message,
+    Address, Amount, BlockHash, Bytes, ChainEvidence, Command, Digest, Network, Priority,
+    ProposalId, State, Timestamp, Tokens, Txid, UserId, approval_message,
     attestation::{Attestation, AttestedFact},
     deposit::BlockRef,
     evidence_for, fact_content,
@@ -98,6 +98,14 @@ impl ChainNode for StubNode {
 
     async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!()
+    }
+
+    async fn estimate(&self, _: &Address, _: &Payment, _: &Tokens) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {

@@ -1,9 +1,9 @@
 //! The observers' chain nodes, and how transactions get into their blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_chains::{SignedTx, TxParams};
+use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Amount, BlockHash, Network, Priority, Tokens, Txid, address_owner,
+    Address, Amount, BlockHash, Bytes, Network, Priority, Tokens, Txid, address_owner,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     transfer::{AttemptAuthorized, Attempts},
 };
@@ -106,6 +106,14 @@ impl ChainNode for SimulatedNode {
 
     async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!("observers build no transactions")
+    }
+
+    async fn estimate(&self, _: &Address, _: &Payment, _: &Tokens) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {

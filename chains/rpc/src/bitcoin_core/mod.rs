@@ -57,9 +57,9 @@ use crate::{
 use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
+use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, bitcoin::Chain};
 use strongroom_domain::{
-    BlockHash, Bytes, Priority, Timestamp, Tokens, Txid,
+    Address, BlockHash, Bytes, Priority, Timestamp, Tokens, Txid,
     deposit::BlockRef,
     wallet::{ConflictKey, OutPoint},
 };
@@ -174,6 +174,16 @@ impl ChainNode for BitcoinNode {
 
     async fn tx_params(&self, priority: Priority) -> Result<chains::TxParams, NodeError> {
         Ok(chains::TxParams::new(&self.fee_rate(priority).await?))
+    }
+
+    async fn estimate(&self, _: &Address, _: &Payment, _: &Tokens) -> Result<Estimate, NodeError> {
+        // A payment runs no code, so its recipient can't reject it.
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // Nodes can test only signed transactions.
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, signed: &SignedTx, since: u64) -> Result<BroadcastOutcome, NodeError> {

@@ -222,6 +222,11 @@ impl ChainNode for CardanoNode {
         Ok(Estimate::Succeeds { gas: 0 })
     }
 
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // `estimate` is the only check on this network.
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
     async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {
         self.send(signed).await
     }

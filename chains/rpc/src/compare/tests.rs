@@ -13,7 +13,7 @@ use crate::{
     TransactionStatus,
 };
 use async_trait::async_trait;
-use strongroom_chains::{SignedTx, TxParams};
+use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, BlockHash, Bytes, ClientId, DepositId, Event, KeyId,
     Network, Priority, SignerId, State, Stream, Timestamp, Tokens, TransferId, Txid, WalletId,
@@ -236,6 +236,14 @@ impl ChainNode for StubNode {
 
     async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
         unreachable!()
+    }
+
+    async fn estimate(&self, _: &Address, _: &Payment, _: &Tokens) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, _: &SignedTx, _: u64) -> Result<BroadcastOutcome, NodeError> {

@@ -35,7 +35,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
 use strongroom_domain::{
-    Address, Amount, AssetAmounts, BlockHash, Intent, Priority, Spends, Token, Tokens, Txid,
+    Address, Amount, AssetAmounts, BlockHash, Bytes, Intent, Priority, Spends, Token, Tokens, Txid,
     deposit::BlockRef,
 };
 use trace::TraceBreaker;
@@ -275,6 +275,11 @@ impl ChainNode for EthereumNode {
         tokens: &Tokens,
     ) -> Result<Option<AssetAmounts>, NodeError> {
         self.tokens_spent_by_call(caller, id, block, tokens).await
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // `estimate` is the only check on this network.
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {

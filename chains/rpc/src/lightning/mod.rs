@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use strongroom_chains::{
-    self as chains, Payment, SignedTx,
+    self as chains, Estimate, Payment, SignedTx,
     lightning::{
         LightningTxParams,
         gate::{
@@ -28,7 +28,8 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::{
-    Address, Amount, BlockHash, Network, PaymentRequest, Priority, Tokens, Txid, deposit::BlockRef,
+    Address, Amount, BlockHash, Bytes, Network, PaymentRequest, Priority, Tokens, Txid,
+    deposit::BlockRef,
 };
 
 /// An HTTP client for the Lightning gate.
@@ -154,6 +155,16 @@ impl ChainNode for LightningNode {
     async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {
         let GateStatus { now, .. } = self.status().await?;
         Ok(chains::TxParams::new(&LightningTxParams { now }))
+    }
+
+    async fn estimate(&self, _: &Address, _: &Payment, _: &Tokens) -> Result<Estimate, NodeError> {
+        // Only an attempt to pay shows whether a route exists.
+        Ok(Estimate::Succeeds { gas: 0 })
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // The gate has no dry run.
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {

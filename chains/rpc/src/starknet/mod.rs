@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
 use strongroom_domain::{
-    Address, BlockHash, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Bytes, Network, Priority, Spends, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 // Error codes from the Starknet JSON-RPC specification.
@@ -121,6 +121,11 @@ impl ChainNode for StarknetNode {
         tokens: &Tokens,
     ) -> Result<Estimate, NodeError> {
         self.simulate_payment(from, payment, tokens).await
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // `estimate` is the only check on this network.
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {

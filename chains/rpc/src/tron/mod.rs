@@ -25,7 +25,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::TronTxParams};
 use strongroom_domain::{
-    Address, BlockHash, Network, Priority, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
+    Address, BlockHash, Bytes, Network, Priority, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 /// An HTTP client for a Tron node.
@@ -147,6 +147,11 @@ impl ChainNode for TronNode {
         tokens: &Tokens,
     ) -> Result<Estimate, NodeError> {
         self.estimate_payment(from, payment, tokens).await
+    }
+
+    async fn simulate(&self, _: &Bytes) -> Result<Estimate, NodeError> {
+        // `estimate` is the only check on this network.
+        Ok(Estimate::Succeeds { gas: 0 })
     }
 
     async fn submit(&self, signed: &SignedTx, _since: u64) -> Result<BroadcastOutcome, NodeError> {

@@ -53,12 +53,12 @@ pub fn verify_next(state: &State, raw: &RawEntry) -> Result<RecordedEntry, Inval
 }
 
 /// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.
-pub struct LogVerifier {
+pub struct HistoryVerifier {
     chain: HashChain,
     verified: VerifiedState,
 }
 
-/// Why a [`LogVerifier`] rejected an entry.
+/// Why a [`HistoryVerifier`] rejected an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidEntry {
     /// The entry doesn't extend the hash chain.
@@ -72,13 +72,13 @@ pub enum InvalidEntry {
     Violation(#[from] Violation),
 }
 
-impl Default for LogVerifier {
+impl Default for HistoryVerifier {
     fn default() -> Self {
         Self { chain: HashChain::start(), verified: VerifiedState::default() }
     }
 }
 
-impl LogVerifier {
+impl HistoryVerifier {
     /// Verifies and applies the next entry. After an error, the verifier must be discarded.
     pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<RecordedEntry, InvalidEntry> {
         self.extend_with(entry, payload, |_, _, _| ()).map(|(recorded, ())| recorded)

@@ -13,7 +13,7 @@
 use std::{fs::File, io::BufReader, path::Path};
 
 use serde::{Deserialize, Serialize};
-use strongroom_chains::{InvalidEntry, LogVerifier, accept};
+use strongroom_chains::{HistoryVerifier, InvalidEntry, accept};
 use strongroom_domain::{
     ErrorCode, Event, Head, Position, Reason, RecordedEntry, RecordedEvent, Refusal, SignerId,
     State, Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
@@ -520,7 +520,7 @@ pub fn read_copy(
     let path = directory.join("log.jsonl");
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
-    let mut verifier = LogVerifier::default();
+    let mut verifier = HistoryVerifier::default();
     for pair in ExportReader::new(BufReader::new(file)) {
         let RawEntry { entry, payload } = match pair {
             Err(ExportError::Truncated { .. }) => break,

@@ -253,7 +253,7 @@ async fn download(
 
 /// Verifies the log, followed by the entries in the file at `path`.
 async fn audit(log: &dyn AppendLog, path: &Path) -> Result<VerifiedState, DownloadError> {
-    let mut verifier = strongroom_chains::LogVerifier::default();
+    let mut verifier = strongroom_chains::HistoryVerifier::default();
     let mut apply =
         |entry: &[u8], payload: &[u8]| verifier.extend(entry, payload).map(drop).map_err(Box::new);
     let mut next = Some(Position::FIRST);

@@ -10,7 +10,7 @@ use crate::{
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde_json::{Value, json};
 use std::{io::Cursor, sync::Arc};
-use strongroom_chains::{LogVerifier, admit};
+use strongroom_chains::{HistoryVerifier, admit};
 use strongroom_chains_testkit::{
     Outcome, Steps as _,
     ids::{ETH, LTC, SECURITY_OFFICER, transfer, transfer_proposal},
@@ -215,7 +215,7 @@ proptest! {
         ledger.wait(2 * RETENTION_S);
         extend(&mut ledger, &after_pruning);
 
-        let mut signer = LogVerifier::default();
+        let mut signer = HistoryVerifier::default();
         for raw in &ledger.entries {
             signer.extend(&raw.entry, &raw.payload).unwrap();
         }

@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use anyhow::{Result, anyhow};
 use strongroom_api::config::Config;
-use strongroom_chains::LogVerifier;
+use strongroom_chains::HistoryVerifier;
 use strongroom_domain::{RecordedEntry, State, audit::VerifiedState};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
@@ -81,7 +81,7 @@ pub(super) fn walk(
     config: &Config,
     mut each: impl FnMut(&State, &RecordedEntry, &str) -> Result<()>,
 ) -> Result<VerifiedState> {
-    let mut verifier = LogVerifier::default();
+    let mut verifier = HistoryVerifier::default();
     each_row(config, "Verifying the log", |row| {
         let wrong = |error| anyhow!("entry {} of the log is invalid: {error}", row.stored_position);
         let (_, result) =
@@ -96,7 +96,7 @@ pub(super) fn walk(
 pub(super) async fn verify_source(source: &mut dyn RawLog) -> Result<()> {
     let total = check(source).await?.position.get();
     let progress = ProgressMeter::start("Verifying the log", "entries", Some(total));
-    let mut verifier = LogVerifier::default();
+    let mut verifier = HistoryVerifier::default();
     let mut position = 0;
     loop {
         let page = source.raw_after(position, PAGE_LIMIT).await?;

@@ -81,7 +81,7 @@ use self::{
     data_directory::{DataDirectory, DirectoryLock},
     jobs::Running,
     projections::follow_log,
-    standby::{AcquiredLog, acquire_log},
+    standby::{AcquiredLog, LagSender, acquire_log},
 };
 
 /// How many entries must follow the last snapshot before a new one is written. Replaying fewer
@@ -110,9 +110,9 @@ async fn until_told(config: Config) -> Result<(), ServeError> {
     }
     let mut stop_requested = pin!(stop_signal().map_err(ServeError::Signals)?);
     let monitor = Monitor::listen(&config).await?;
-    // A standby waits in `open` while another server holds the log.
+    // A standby waits here while another server holds the log.
     let server = tokio::select! {
-        opened = Server::open(config) => opened?,
+        opened = Server::open_monitored(config, monitor.standby_lag.clone()) => opened?,
         () = stop_requested.as_mut() => return Ok(()),
     };
     monitor.show(&server);
@@ -152,11 +152,19 @@ impl Server {
     ///
     /// On PostgreSQL and KurrentDB, this follows the log as a standby while another server holds the log.
     pub fn open(config: Config) -> LocalBoxFuture<'static, Result<Self, ServeError>> {
+        Self::open_monitored(config, LagSender::new(None))
+    }
+
+    /// Like [`Self::open`], and publishes the server's `lag` while it is a standby.
+    fn open_monitored(
+        config: Config,
+        lag: LagSender,
+    ) -> LocalBoxFuture<'static, Result<Self, ServeError>> {
         Box::pin(async {
             let directory = DataDirectory::open(&config.data)?;
             directory.check_room()?;
             let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
-            Self::open_with_clock(config, Arc::new(sealer), Clock::system()).await
+            Box::pin(Self::start(config, Arc::new(sealer), Clock::system(), lag)).await
         })
     }
 
@@ -172,10 +180,15 @@ impl Server {
     ) -> LocalBoxFuture<'static, Result<Self, ServeError>> {
         // The future is large. Also, rustc compiles all that a `pub async fn` reaches into the unit
         // tests, which here would be the whole server.
-        Box::pin(Self::start(config, sealer, clock))
+        Box::pin(Self::start(config, sealer, clock, LagSender::new(None)))
     }
 
-    async fn start(config: Config, sealer: Arc<Sealer>, clock: Clock) -> Result<Self, ServeError> {
+    async fn start(
+        config: Config,
+        sealer: Arc<Sealer>,
+        clock: Clock,
+        lag: LagSender,
+    ) -> Result<Self, ServeError> {
         let endpoints = config.webhooks.open_endpoints()?;
         let directory = DataDirectory::open(&config.data)?;
         let (tls, keys) = directory.keys_with_sealer(&sealer)?;
@@ -185,7 +198,7 @@ impl Server {
         // that mistakes surface now rather than at failover.
         let snapshots = SnapshotFile::new(directory.snapshots(), Arc::clone(&sealer));
         let AcquiredLog { log, followed, lock } =
-            Box::pin(acquire_log(&config, &directory, &snapshots)).await?;
+            Box::pin(acquire_log(&config, &directory, &snapshots, &lag)).await?;
         let (location, options) = (config.log_location(), config.log_options());
         let state =
             ServerState::open(&location, &options, &directory.state(), Arc::clone(&sealer)).await?;

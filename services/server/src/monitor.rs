@@ -16,12 +16,14 @@ use strongroom_api::{
 };
 use tokio::{net::TcpListener, sync::watch};
 
-use crate::{ServeError, Server, standby};
+use crate::{ServeError, Server, standby::LagSender};
 
 /// The listener for health checks and metrics. Dropping it closes the socket.
 pub struct Monitor {
     address: Option<SocketAddr>,
     routes: watch::Sender<Router>,
+    /// Feeds the gauge `strongroom_standby_entries_behind`.
+    pub(crate) standby_lag: LagSender,
     _stop: watch::Sender<bool>,
 }
 
@@ -29,7 +31,8 @@ impl Monitor {
     /// Binds the `monitor` address, if one is configured. The server is reported as not ready until
     /// [`Self::show`] is called.
     pub async fn listen(config: &Config) -> Result<Self, ServeError> {
-        let (next_routes, router) = watch::channel(waiting_routes());
+        let (standby_lag, lag) = watch::channel(None);
+        let (next_routes, router) = watch::channel(waiting_routes(lag));
         let (stop, stopping) = watch::channel(false);
         let mut bound_address = None;
         if let Some(address) = config.monitor {
@@ -40,7 +43,7 @@ impl Monitor {
             let serving = Serving { listener, router, proxies: Vec::new(), limits, tls: None };
             tokio::spawn(serving.run(stopping));
         }
-        Ok(Self { address: bound_address, routes: next_routes, _stop: stop })
+        Ok(Self { address: bound_address, routes: next_routes, standby_lag, _stop: stop })
     }
 
     /// Returns the bound address, or `None` if `monitor` isn't configured.
@@ -61,25 +64,26 @@ impl Drop for Monitor {
     }
 }
 
-fn waiting_routes() -> Router {
+fn waiting_routes(standby_lag: watch::Receiver<Option<u64>>) -> Router {
     let readyz = || async {
         Problem(ApiError::Unavailable(
             "the server is waiting for the log or still replaying it".to_owned(),
         ))
     };
-    let metrics = || async { system::metrics_response(waiting_metrics()) };
+    let metrics =
+        move || async move { system::metrics_response(waiting_metrics(*standby_lag.borrow())) };
     Router::new()
         .route("/healthz", get(system::healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
 }
 
-fn waiting_metrics() -> String {
+fn waiting_metrics(entries_behind: Option<u64>) -> String {
     let gauge =
         |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
     let help = "Log entries that this standby has yet to apply.";
-    let behind = standby::entries_behind()
-        .map(|entries| gauge("strongroom_standby_entries_behind", help, entries));
+    let behind =
+        entries_behind.map(|entries| gauge("strongroom_standby_entries_behind", help, entries));
     gauge("strongroom_active", "1 on the active server, 0 on a standby.", 0)
         + &behind.unwrap_or_default()
 }

@@ -4,10 +4,7 @@
 //! Nothing that a standby has read is trusted at takeover: the bus and the projections check that the
 //! log contains their last entry, and start over otherwise.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use strongroom_api::config::Config;
 use strongroom_commands::bus::{LoadError, Snapshot, SnapshotFile};
@@ -17,7 +14,7 @@ use strongroom_store::{
     StoreOptions, backend::Continuity,
 };
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     time::{Instant, sleep, timeout},
 };
 
@@ -38,18 +35,9 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shortest time between two of its snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_hours(1);
 
-/// The gauge `strongroom_standby_entries_behind`.
-static ENTRIES_BEHIND: Mutex<Option<u64>> = Mutex::new(None);
-
-/// Returns how many entries this process has yet to apply as a standby. `None` if it isn't one, or
+/// Publishes how many entries a standby has yet to apply. `None` if the server isn't a standby, or
 /// can't read the log.
-pub(crate) fn entries_behind() -> Option<u64> {
-    *ENTRIES_BEHIND.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn set_entries_behind(entries: Option<u64>) {
-    *ENTRIES_BEHIND.lock().unwrap_or_else(PoisonError::into_inner) = entries;
-}
+pub(crate) type LagSender = watch::Sender<Option<u64>>;
 
 /// A log that only this server can append to.
 pub(crate) struct AcquiredLog {
@@ -67,6 +55,7 @@ pub(crate) async fn acquire_log(
     config: &Config,
     directory: &DataDirectory,
     snapshots: &SnapshotFile,
+    lag: &LagSender,
 ) -> Result<AcquiredLog, ServeError> {
     let (location, options) = (config.log_location(), config.log_options());
     loop {
@@ -85,10 +74,10 @@ pub(crate) async fn acquire_log(
     // Both run at once, because an unresponsive host would make each of them hold up the other.
     let acquired = Notify::new();
     let (log, ()) = tokio::try_join!(
-        wait_for_lock(&location, &options, &acquired),
-        standby.follow(config, snapshots, &acquired),
+        wait_for_lock(&location, &options, lag.subscribe(), &acquired),
+        standby.follow(config, snapshots, lag, &acquired),
     )?;
-    set_entries_behind(None);
+    lag.send_replace(None);
     let (last_entry, entries_behind) = (log.head().position, standby.replay.behind(log.head()));
     tracing::warn!(%location, %last_entry, entries_behind, "acquired the log: this server is taking over");
     Ok(AcquiredLog { log, followed: Some(Box::new(standby.replay.state)), lock: standby.lock })
@@ -98,12 +87,13 @@ pub(crate) async fn acquire_log(
 async fn wait_for_lock(
     location: &LogLocation,
     options: &StoreOptions,
+    lag: watch::Receiver<Option<u64>>,
     acquired: &Notify,
 ) -> Result<Arc<dyn AppendLog>, ServeError> {
     loop {
         sleep(ACQUIRE_INTERVAL).await;
         // A restarted server is ready sooner than a standby that is still replaying, as after an upgrade.
-        if entries_behind().is_some_and(|behind| behind > SNAPSHOT_AFTER_ENTRIES) {
+        if lag.borrow().is_some_and(|behind| behind > SNAPSHOT_AFTER_ENTRIES) {
             continue;
         }
         match log_backend::open(location, options).await {
@@ -145,6 +135,7 @@ impl Standby {
         &mut self,
         config: &Config,
         snapshots: &SnapshotFile,
+        lag: &LagSender,
         acquired: &Notify,
     ) -> Result<(), ServeError> {
         let mut pause = Duration::ZERO;
@@ -167,7 +158,7 @@ impl Standby {
                 Err(ReadError::Unavailable { reason }) => {
                     tracing::warn!(reason, "standby: can't read the log");
                     self.replay.reader = None;
-                    set_entries_behind(None);
+                    lag.send_replace(None);
                     pause = ACQUIRE_INTERVAL;
                     continue;
                 }
@@ -179,7 +170,7 @@ impl Standby {
             if behind == 0 && self.save_if_due(snapshots).await {
                 continue;
             }
-            set_entries_behind(Some(behind));
+            lag.send_replace(Some(behind));
             if behind == 0 {
                 pause = POLL_INTERVAL;
             }

@@ -90,6 +90,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, interval, sleep, sleep_until, timeout},
 };
+use tracing::Instrument as _;
 
 mod erased;
 pub mod reasons;
@@ -641,7 +642,9 @@ async fn run_step(
 ) -> FinishedStep {
     let _permit = semaphore.acquire_owned().await;
     let started = Instant::now();
-    let step = AssertUnwindSafe(job.run(&item, scratch)).catch_unwind();
+    // At the error level, so that warnings keep their context under a strict filter.
+    let span = tracing::error_span!("step", job = job.name(), item = item.to_string());
+    let step = AssertUnwindSafe(job.run(&item, scratch).instrument(span)).catch_unwind();
     let outcome = timeout(job.step_timeout(), step).await;
     let interrupted = match outcome {
         Ok(Ok((result, scratch))) => return FinishedStep { started, item, scratch, result },

@@ -21,6 +21,7 @@ mod report;
 mod restoring;
 mod signing;
 mod signing_sessions;
+mod span;
 
 mod offline_session;
 mod witness;
@@ -219,7 +220,7 @@ impl Signer {
     /// Failures are reported in the response.
     pub fn respond(&self, body: &[u8]) -> Vec<u8> {
         let response = match serde_json::from_slice::<SignerRequest>(body) {
-            Ok(request) => self.handle_request(request),
+            Ok(request) => span::for_request(&request).in_scope(|| self.handle_request(request)),
             Err(error) => {
                 // The error quotes the untrusted request, so truncate it.
                 let excerpt: String = error.to_string().chars().take(MAX_ERROR_CHARS).collect();

@@ -43,7 +43,7 @@ pub(super) enum Item {
     /// Request the witnesses' cosignatures of the log's head.
     Round,
     /// Write the newest checkpoint to disk. A round requests this after it has posted one.
-    Keep,
+    Save,
     /// Report a witness that doesn't cosign, even if the others are enough. A round requests this
     /// for each such witness (`round.rs`), so it is not among the job's initial items.
     Witness(String),
@@ -56,7 +56,7 @@ impl fmt::Display for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Round => f.write_str("cosignatures"),
-            Self::Keep => f.write_str("checkpoint file"),
+            Self::Save => f.write_str("checkpoint file"),
             Self::Witness(name) => write!(f, "witness {name}"),
             Self::Trouble => f.write_str("all withdrawals"),
         }
@@ -70,7 +70,7 @@ impl Job for Publisher {
     type Scratch = Option<Instant>;
 
     fn items(&self) -> Vec<Item> {
-        vec![Item::Round, Item::Keep]
+        vec![Item::Round, Item::Save]
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
@@ -89,7 +89,7 @@ impl Job for Publisher {
         let was_troubled = is_troubled();
         let next = match item {
             Item::Round => self.round(last).await,
-            Item::Keep => self.keep().await,
+            Item::Save => self.keep().await,
             Item::Witness(name) => return self.report(name),
             Item::Trouble => return Ok(self.report_trouble()),
         };

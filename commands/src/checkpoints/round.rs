@@ -1,12 +1,22 @@
-//! One checkpoint round: the server signs the log's head, submits it to all witnesses concurrently,
-//! and posts the checkpoint as soon as enough have cosigned it. It keeps adding late cosignatures
-//! until the next round starts.
+//! One round of publishing a checkpoint.
 //!
-//! Each submission includes a consistency proof from the size that the witness cosigned last, so
-//! the server tracks that size.
+//! A *checkpoint* is a signed statement of the log's size and Merkle root. A *witness* cosigns it
+//! only if it extends the last one that the witness cosigned (C2SP tlog-witness), which keeps the
+//! server from showing different histories to different parties.
+//!
+//! [`run`] takes these steps:
+//!
+//! 1. Sign a checkpoint of the log's head.
+//! 2. Submit it to all witnesses concurrently, each with a consistency proof from the size that
+//!    this witness last cosigned.
+//! 3. Once a quorum has cosigned, publish the checkpoint and return.
+//! 4. In the background, publish it again with each late cosignature.
+//!
+//! Rounds can therefore overlap. A witness gets one submission at a time, and skips the rounds that
+//! were superseded while it was busy.
 
 use super::{
-    CosignOutcome, Shared, Submission, Witness,
+    CosignOutcome, CosignedCheckpoint, Shared, Submission, Witness,
     health::describe_missing,
     policy::{CosignatureCollector, Policy},
     publish::Item,
@@ -14,7 +24,7 @@ use super::{
 use crate::{jobs::blocking, reasons};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -33,6 +43,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// A witness, and the size that it cosigned last as far as the server knows.
 pub(super) struct TrackedWitness {
     witness: Arc<dyn Witness>,
+    /// Locked for the duration of a submission.
     last_size: Mutex<u64>,
 }
 
@@ -43,122 +54,156 @@ impl TrackedWitness {
 }
 
 /// Why a witness gave no cosignature.
-struct Silence {
+struct WitnessFailure {
     reason: Reason,
     /// Whether the witness has seen a different history of this log.
     is_fork: bool,
 }
 
-impl From<Reason> for Silence {
+impl WitnessFailure {
+    const fn fork(reason: Reason) -> Self {
+        Self { reason, is_fork: true }
+    }
+}
+
+impl From<Reason> for WitnessFailure {
     fn from(reason: Reason) -> Self {
         Self { reason, is_fork: false }
     }
 }
 
-/// A checkpoint that the log has signed and that awaits cosignatures.
-struct Draft {
-    shared: Arc<Shared>,
-    size: u64,
-    note: String,
-    /// The number of this draft's round.
-    round: u64,
-    /// The consistency proofs so far, by their old size. Witnesses usually need the same one.
-    proofs: Mutex<BTreeMap<u64, Vec<Digest>>>,
+/// Runs one round for the log's head. Returns the checkpoint's size once a quorum of witnesses has
+/// cosigned it.
+pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64, Reason> {
+    let size = shared.bus.log().head().position.get();
+    let checkpoint = sign_checkpoint(shared, &policy, size).await?;
+    // This supersedes all earlier rounds.
+    let number = shared.last_round.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
+    let cosignatures = policy.begin(&checkpoint).map_err(reasons::own_checkpoint_invalid)?;
+    let round =
+        Round { shared: Arc::clone(shared), number, size, checkpoint, proofs: Mutex::default() };
+
+    let (on_quorum, mut quorum) = mpsc::unbounded_channel();
+    let collecting = tokio::spawn(round.collect_cosignatures(cosignatures, on_quorum));
+    if quorum.recv().await.is_some() {
+        return Ok(size);
+    }
+    // The channel is closed, so the task has ended without a quorum.
+    Err(collecting.await.unwrap_or_else(|panic| reasons::step_panicked().with_diagnostic(panic)))
 }
 
-/// Runs one round for the log's head. Returns the checkpoint's size, or why it isn't witnessed.
-pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64, Reason> {
-    let log = shared.bus.log();
-    let size = log.head().position.get();
+/// Signs a checkpoint of the first `size` entries with the log's keys.
+async fn sign_checkpoint(shared: &Shared, policy: &Policy, size: u64) -> Result<String, Reason> {
     // The log's keys must not sign the entry that replaces them, which may have been appended since
-    // the policy was read.
+    // the policy was read. Such an entry changes the origin (the log's name in checkpoints).
     if shared.origin().as_deref() != Some(policy.origin()) {
         return Err(reasons::log_keys_just_changed());
     }
-    let head = tree_head(log.as_ref(), size).await;
-    let head = head.map_err(|error| reasons::own_log_unreadable().with_diagnostic(error))?;
+    let head = tree_head(shared.bus.log().as_ref(), size).await.map_err(log_unreadable)?;
     let signer = Arc::clone(&shared.signer);
     let verifier = policy.log().clone();
-    let note = blocking(move || signer.sign(&verifier, head)).await;
-    let note = note.map_err(|error| reasons::checkpoint_signing_failed().with_diagnostic(error))?;
-    // From here on, drafts of earlier rounds are stale and aren't submitted to any more witnesses.
-    let round = shared.last_round.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-    let cosigned = policy.begin(&note).map_err(reasons::own_checkpoint_invalid)?;
-    let (posted, mut posts) = mpsc::unbounded_channel();
-    let draft = Draft { shared: Arc::clone(shared), size, note, round, proofs: Mutex::default() };
-    // The task outlives the first post, to add the cosignatures of slow witnesses.
-    let collecting = tokio::spawn(draft.collect(cosigned, posted));
-    match posts.recv().await {
-        Some(()) => Ok(size),
-        None => Err(collecting
-            .await
-            .unwrap_or_else(|panic| reasons::step_panicked().with_diagnostic(panic))),
-    }
+    blocking(move || signer.sign(&verifier, head))
+        .await
+        .map_err(|error| reasons::checkpoint_signing_failed().with_diagnostic(error))
 }
 
-impl Draft {
-    /// Submits the draft concurrently to all witnesses in the governance configuration, and waits
-    /// for every response. Notifies `posted` of each checkpoint with enough cosignatures. Returns a
-    /// description of the missing ones.
-    async fn collect(
+/// A round whose checkpoint is signed and awaits cosignatures.
+struct Round {
+    shared: Arc<Shared>,
+    /// The round is superseded once `shared.last_round` differs from this.
+    number: u64,
+    /// The number of entries that the checkpoint covers.
+    size: u64,
+    /// The checkpoint's text, with only the log's own signatures.
+    checkpoint: String,
+    /// A cache of consistency proofs by their old size. Witnesses usually need the same one.
+    proofs: Mutex<BTreeMap<u64, Vec<Digest>>>,
+}
+
+impl Round {
+    /// Requests every witness's cosignature, and notifies `on_quorum` once there are enough.
+    ///
+    /// Ends when all witnesses have responded or failed. Returns which cosignatures are missing,
+    /// which is the round's error if there was no quorum.
+    async fn collect_cosignatures(
         self,
-        mut cosigned: CosignatureCollector,
-        posted: mpsc::UnboundedSender<()>,
+        mut cosignatures: CosignatureCollector,
+        on_quorum: mpsc::UnboundedSender<()>,
     ) -> Reason {
-        let shared = &self.shared;
-        let names = cosigned.policy.names();
-        shared.health.retain_witnesses(&names);
+        let names = cosignatures.policy.names();
+        self.shared.health.retain_witnesses(&names);
         let mut responses = FuturesUnordered::new();
         for name in &names {
-            let draft = &self;
-            responses.push(async move { (name, draft.request(name).await) });
+            let round = &self;
+            responses.push(async move { (name, round.request_cosignature(name).await) });
         }
         let mut missing = BTreeMap::new();
         while let Some((name, response)) = responses.next().await {
-            let added = response.and_then(|lines| Ok(cosigned.add(name, &lines)?));
-            if let Err(Silence { reason, is_fork }) = added {
-                shared.health.silent(name, &reason, is_fork);
-                shared.request(Item::Witness(name.clone()));
-                missing.insert(name.clone(), reason);
+            let verified = response.and_then(|lines| Ok(cosignatures.add(name, &lines)?));
+            if let Err(failure) = verified {
+                self.report_failure(name, &failure);
+                missing.insert(name.clone(), failure.reason);
                 continue;
             }
-            shared.health.cosigned(name, self.size);
-            let Some(checkpoint) = cosigned.checkpoint() else { continue };
-            // A slow witness can respond after the log's keys have changed. Its checkpoint must not
-            // replace one under the new keys.
-            if shared.origin().as_ref() == Some(&checkpoint.origin) {
-                shared.checkpoint_cache.post(&Arc::new(checkpoint));
-                shared.request(Item::Keep);
+            self.shared.health.cosigned(name, self.size);
+            if let Some(witnessed) = cosignatures.checkpoint() {
+                self.publish(witnessed);
+                // Fails if `run` has already returned.
+                let _ = on_quorum.send(());
             }
-            // Fails once the round is over.
-            let _ = posted.send(());
         }
-        describe_missing(cosigned.count(), cosigned.policy.needed(), &missing)
+        describe_missing(cosignatures.count(), cosignatures.policy.needed(), &missing)
     }
 
-    /// Requests a witness's signature lines, without verifying them. Retries once if the witness
-    /// requires a proof from a different size.
-    async fn request(&self, name: &str) -> Result<String, Silence> {
-        // A witness without an address counts as silent, so that users notice.
+    /// Records a witness's failure, and schedules the task that shows it to operators.
+    fn report_failure(&self, name: &str, failure: &WitnessFailure) {
+        self.shared.health.silent(name, &failure.reason, failure.is_fork);
+        self.shared.request(Item::Witness(name.to_owned()));
+    }
+
+    /// Makes a witnessed checkpoint available to signers, and schedules writing it to disk.
+    fn publish(&self, checkpoint: CosignedCheckpoint) {
+        // A slow witness can respond after the log's keys have changed. Its checkpoint must not
+        // replace one under the new keys.
+        if self.shared.origin().as_ref() == Some(&checkpoint.origin) {
+            self.shared.checkpoint_cache.post(&Arc::new(checkpoint));
+            self.shared.request(Item::Save);
+        }
+    }
+
+    /// Waits until the witness has responded to earlier rounds, and then requests its cosignature.
+    /// Returns its signature lines, unverified.
+    async fn request_cosignature(&self, name: &str) -> Result<String, WitnessFailure> {
+        // A witness without a configured address counts as failing, so that operators notice.
         let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
-        let TrackedWitness { witness, last_size } =
-            tracked.ok_or_else(reasons::witness_address_missing)?;
-        // Waits until a slow witness has responded to the previous round.
-        let mut last_size = last_size.lock().await;
-        if self.shared.last_round.load(Ordering::Relaxed) != self.round {
+        let tracked = tracked.ok_or_else(reasons::witness_address_missing)?;
+        let mut last_size = tracked.last_size.lock().await;
+        if self.shared.last_round.load(Ordering::Relaxed) != self.number {
             return Err(reasons::checkpoint_superseded().into());
         }
+        self.submit(tracked.witness.as_ref(), &mut last_size).await
+    }
+
+    /// Submits the checkpoint to a witness, and updates `last_size` from the response.
+    ///
+    /// If `last_size` is wrong, as after a restart, the witness responds with the right size, and
+    /// this retries once.
+    async fn submit(
+        &self,
+        witness: &dyn Witness,
+        last_size: &mut u64,
+    ) -> Result<String, WitnessFailure> {
         let mut can_retry = true;
         loop {
             let old = *last_size;
             if old > self.size {
                 // Reset the size, because the witness may report a different one next time.
                 *last_size = 0;
-                return Err(self.witness_is_ahead(old));
+                return Err(self.diagnose_witness_ahead(old));
             }
-            let proof = self.proof(old).await?;
+            let proof = self.consistency_proof(old).await?;
             let submission =
-                Submission { old, proof, size: self.size, checkpoint: self.note.clone() };
+                Submission { old, proof, size: self.size, checkpoint: self.checkpoint.clone() };
             match witness.cosign(&submission).await {
                 CosignOutcome::Cosigned(lines) => {
                     *last_size = self.size;
@@ -178,41 +223,45 @@ impl Draft {
                     return Err(reasons::witness_refused(cause).into());
                 }
                 CosignOutcome::Fork(cause) => {
-                    let reason = reasons::witness_saw_fork(cause);
-                    return Err(Silence { reason, is_fork: true });
+                    return Err(WitnessFailure::fork(reasons::witness_saw_fork(cause)));
                 }
             }
         }
     }
 
-    /// Returns the consistency proof that the log's first `old` entries are unchanged.
-    async fn proof(&self, old: u64) -> Result<Vec<Digest>, Reason> {
-        if old == 0 || old == self.size {
+    /// Returns the proof that the checkpoint extends the log's first `old_size` entries.
+    async fn consistency_proof(&self, old_size: u64) -> Result<Vec<Digest>, Reason> {
+        if old_size == 0 || old_size == self.size {
             return Ok(Vec::new());
         }
-        let log = self.shared.bus.log();
-        let proving = async {
-            let mut proofs = self.proofs.lock().await;
-            Ok::<_, ReadError>(match proofs.entry(old) {
-                Entry::Occupied(proof) => proof.get().clone(),
-                Entry::Vacant(slot) => {
-                    slot.insert(consistency(log.as_ref(), old, self.size).await?).clone()
-                }
-            })
-        };
-        let proof = timeout(READ_TIMEOUT, proving).await;
-        let proof = proof.map_err(|_late| reasons::own_log_unresponsive())?;
-        proof.map_err(|error| reasons::own_log_unreadable().with_diagnostic(error))
+        match timeout(READ_TIMEOUT, self.cached_proof(old_size)).await {
+            Ok(proof) => proof.map_err(log_unreadable),
+            Err(_elapsed) => Err(reasons::own_log_unresponsive()),
+        }
     }
 
-    /// Handles a witness that has cosigned more entries than the draft has. If our log is also
-    /// shorter than that, it has been truncated.
-    fn witness_is_ahead(&self, cosigned: u64) -> Silence {
-        let end = self.shared.bus.log().head().position.get();
-        if cosigned <= end {
-            return reasons::witness_size_conflict(cosigned).into();
+    /// Holds the cache's lock while reading the log, so that each proof is computed only once.
+    async fn cached_proof(&self, old_size: u64) -> Result<Vec<Digest>, ReadError> {
+        let mut proofs = self.proofs.lock().await;
+        if let Some(proof) = proofs.get(&old_size) {
+            return Ok(proof.clone());
         }
-        let reason = reasons::witness_ahead_of_log(cosigned, end);
-        Silence { reason, is_fork: true }
+        let proof = consistency(self.shared.bus.log().as_ref(), old_size, self.size).await?;
+        proofs.insert(old_size, proof.clone());
+        Ok(proof)
     }
+
+    /// Classifies a witness that has cosigned more entries than this checkpoint covers. If the log
+    /// has that many by now, the round is merely outdated. Otherwise the log has lost entries.
+    fn diagnose_witness_ahead(&self, cosigned_size: u64) -> WitnessFailure {
+        let log_size = self.shared.bus.log().head().position.get();
+        if cosigned_size <= log_size {
+            return reasons::witness_size_conflict(cosigned_size).into();
+        }
+        WitnessFailure::fork(reasons::witness_ahead_of_log(cosigned_size, log_size))
+    }
+}
+
+fn log_unreadable(error: ReadError) -> Reason {
+    reasons::own_log_unreadable().with_diagnostic(error)
 }

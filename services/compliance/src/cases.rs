@@ -1,17 +1,35 @@
-//! Investigation cases. A case holds everything that compliance officers know about a suspicion.
-//! Only its assignees learn that it exists, and nothing outside this server reveals it
-//! (docs/policy/screening.md).
+//! Investigation cases, in which compliance officers collect what they know about a suspicion.
 //!
-//! A case is a sequence of entries, which are stored as records of its client. Each user also has a
-//! list of all cases they were ever assigned to. That list names no client, because it survives a
-//! client's erasure.
+//! Only a case's assignees learn that it exists, and nothing outside this server reveals it
+//! (docs/policy/screening.md). All access goes through [`Cases`], which acts for one user.
+//!
+//! # Storage
+//!
+//! Cases live in the encrypted [private store](crate::private), where each record is identified by
+//! its hash, called its *commitment*. They use three kinds of record:
+//!
+//! | Record | Stored under | Content |
+//! |---|---|---|
+//! | [`Entry`] | the client | one event of a case |
+//! | attachment | the client | a file that an entry refers to |
+//! | index row | each user who was ever assigned | the case's ID, and its first entry's commitment |
+//!
+//! Erasing a client erases their entries and attachments. Index rows survive that, which is why
+//! they point to an entry instead of naming the client.
+//!
+//! # Reading a case
+//!
+//! 1. Follow the user's index to the case's first entry, and so to its client.
+//! 2. Rebuild the [`Case`] from the client's entries.
+//! 3. Check that the user is still assigned. An index row alone grants nothing.
+//! 4. Record the read in the access log.
 
 use crate::{
     ComplianceStore,
     access_log::{AccessLogEntry, NO_CLIENT},
     private::{GENERAL, Kind, Record, StoreError},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -62,6 +80,27 @@ pub enum CaseEvent {
     Closed(String),
 }
 
+/// An [`Entry`] as read from the store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredEntry {
+    /// When the entry was added.
+    pub at: Timestamp,
+    /// The commitment of the entry's record.
+    pub commitment: Digest,
+    /// The record's content.
+    pub entry: Entry,
+}
+
+/// Exported cases list each entry as an array.
+impl Serialize for StoredEntry {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.at, self.commitment, &self.entry).serialize(serializer)
+    }
+}
+
+/// A row of a user's index: a case's ID, and the commitment of its first entry.
+type IndexRow = (Uuid, Digest);
+
 /// A case, as its assignees see it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Case {
@@ -73,20 +112,38 @@ pub struct Case {
     pub users: BTreeSet<UserId>,
     /// Whether the case has a [`CaseEvent::Closed`] entry.
     pub is_closed: bool,
-    /// The entries, oldest first, each with its time and commitment.
-    pub entries: Vec<(Timestamp, Digest, Entry)>,
+    /// The entries, oldest first.
+    pub entries: Vec<StoredEntry>,
 }
 
 impl Case {
-    /// Returns the time of the first entry.
-    pub fn opened_at(&self) -> Timestamp {
-        self.entries.first().map_or(Timestamp::EPOCH, |(at, ..)| *at)
+    /// Rebuilds a case from its entries, oldest first.
+    fn from_entries(id: Uuid, client: ClientId, entries: Vec<StoredEntry>) -> Self {
+        let mut users = BTreeSet::new();
+        let mut is_closed = false;
+        for stored in &entries {
+            match &stored.entry.event {
+                CaseEvent::Assigned(assignees) => users.clone_from(assignees),
+                CaseEvent::Closed(_) => is_closed = true,
+                CaseEvent::Noted(_)
+                | CaseEvent::Attached { .. }
+                | CaseEvent::Stopped(_)
+                | CaseEvent::Reported { .. } => {}
+            }
+        }
+        Self { id, client, users, is_closed, entries }
     }
 
-    /// Returns the first note, which is the reason for opening the case.
+    /// Returns the time of the first entry.
+    pub fn opened_at(&self) -> Timestamp {
+        self.entries.first().map_or(Timestamp::EPOCH, |first| first.at)
+    }
+
+    /// Returns the first note, which is the reason for opening the case. It is empty if a crash
+    /// interrupted [`Cases::open`].
     pub fn suspicion(&self) -> &str {
-        let note = self.entries.iter().find_map(|(.., entry)| {
-            let CaseEvent::Noted(text) = &entry.event else { return None };
+        let note = self.entries.iter().find_map(|stored| {
+            let CaseEvent::Noted(text) = &stored.entry.event else { return None };
             Some(text.as_str())
         });
         note.unwrap_or_default()
@@ -94,8 +151,8 @@ impl Case {
 
     /// Returns the name and the commitment of each attached file, oldest first.
     pub fn files(&self) -> impl Iterator<Item = (&str, Digest)> {
-        self.entries.iter().filter_map(|(.., entry)| {
-            let CaseEvent::Attached { file, document } = &entry.event else { return None };
+        self.entries.iter().filter_map(|stored| {
+            let CaseEvent::Attached { file, document } = &stored.entry.event else { return None };
             Some((file.as_str(), *document))
         })
     }
@@ -111,100 +168,45 @@ pub struct Cases<'a> {
     pub now: Timestamp,
 }
 
-/// Returns the same error for another user's case as for a nonexistent one, so that the caller
-/// can't tell them apart.
-fn no_such_case<T>() -> Result<T, StoreError> {
-    Err(StoreError::Refused("there is no such case".to_owned()))
-}
-
 impl Cases<'_> {
     /// Opens a case and returns its ID. Only this user can see it until they assign others.
     pub fn open(&self, client: ClientId, reason: &str) -> Result<Uuid, StoreError> {
-        let case = Uuid::new_v4();
-        let users = BTreeSet::from([self.user]);
+        let id = Uuid::new_v4();
+        let assignees = BTreeSet::from([self.user]);
         // A crash after this step leaves a case that no user can see, which must be opened again.
-        let first_record = self.record(client, case, CaseEvent::Assigned(users.clone()))?;
-        self.list_for(&users, case, first_record)?;
-        self.record(client, case, CaseEvent::Noted(reason.to_owned()))?;
+        let first_entry = self.append_entry(client, id, CaseEvent::Assigned(assignees))?;
+        self.add_to_index(self.user, (id, first_entry))?;
+        self.append_entry(client, id, CaseEvent::Noted(reason.to_owned()))?;
+        Ok(id)
+    }
+
+    /// Returns a case and logs the access. Fails if this user isn't assigned to it.
+    pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
+        let client = *self.read_index()?.get(&id).ok_or_else(no_such_case)?;
+        let case = self.load_if_assigned(id, client)?.ok_or_else(no_such_case)?;
+        self.log_read(format!("case {id}"))?;
         Ok(case)
     }
 
-    /// Adds a case to these users' lists, as its ID and the commitment of its first record.
-    fn list_for(
-        &self,
-        users: &BTreeSet<UserId>,
-        case: Uuid,
-        first_record: Digest,
-    ) -> Result<(), StoreError> {
-        for user in users {
-            // The list survives a client's erasure, so it must neither name the client nor be
-            // stored under their ID.
-            let list = self.store.ids.cases(*user);
-            let line = (case, first_record);
-            let record = Record::json(list, Purpose::Case, Kind::AccessLog, self.now, &line)?;
-            self.store.private.add(NO_CLIENT, &record, self.now)?;
-        }
-        Ok(())
-    }
-
-    /// Stores a case entry and records that in the access log.
-    fn record(&self, client: ClientId, case: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
-        let entry = Entry { case, user: self.user, event };
-        // The entry is erased together with the client's identity.
-        let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
-        let commitment = self.store.private.add(client, &record, self.now)?;
-        self.store.note(&AccessLogEntry::Case(commitment), self.now)?;
-        Ok(commitment)
-    }
-
-    /// Returns every case that this user was ever assigned to, with its client. Erased cases are
-    /// omitted.
-    fn clients_by_case(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
-        let mut clients = BTreeMap::new();
-        for (_, record) in
-            self.store.private.records(self.store.ids.cases(self.user), Purpose::Case)?
-        {
-            let (case, commitment) = record.read::<(Uuid, Digest)>()?;
-            if let Some(first_record) = self.store.private.find(commitment)? {
-                clients.insert(case, ClientId(first_record.head.subject.0));
-            }
-        }
-        Ok(clients)
-    }
-
-    /// Loads a case without logging the access. Returns `None` if this user is no longer assigned.
-    fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
-        let stored = self.store.private.contents::<Entry>(
-            client.into(),
-            Purpose::Case,
-            GENERAL,
-            Kind::Case,
-        )?;
-        let own = stored.into_iter().filter(|(.., entry)| entry.case == id);
-        let entries: Vec<_> = own.map(|(commitment, at, entry)| (at, commitment, entry)).collect();
-        let assigned = entries.iter().rev().find_map(|(_, _, entry)| {
-            let CaseEvent::Assigned(users) = &entry.event else { return None };
-            Some(users.clone())
-        });
-        let is_closed =
-            entries.iter().any(|(.., entry)| matches!(entry.event, CaseEvent::Closed(_)));
-        let users = assigned.filter(|users| users.contains(&self.user));
-        Ok(users.map(|users| Case { id, client, users, is_closed, entries }))
-    }
-
-    /// Returns all cases that this user is assigned to.
+    /// Returns all cases that this user is assigned to, without logging the access.
     pub fn all(&self) -> Result<Vec<Case>, StoreError> {
-        let cases = self.clients_by_case()?.into_iter().map(|(id, client)| self.load(id, client));
-        cases.filter_map(Result::transpose).collect()
+        let mut cases = Vec::new();
+        for (id, client) in self.read_index()? {
+            cases.extend(self.load_if_assigned(id, client)?);
+        }
+        Ok(cases)
     }
 
     /// Returns this user's cases about a client, newest first, and logs the access.
     pub fn about(&self, client: ClientId) -> Result<Vec<Case>, StoreError> {
         let mut cases = Vec::new();
-        for (id, _) in self.clients_by_case()?.into_iter().filter(|(_, own)| *own == client) {
-            let Some(case) = self.load(id, client)? else { continue };
-            self.store.note_read(self.user, format!("case {id}"), Purpose::Case)?;
-            cases.push(case);
+        for (id, case_client) in self.read_index()? {
+            if case_client == client
+                && let Some(case) = self.load_if_assigned(id, client)?
+            {
+                self.log_read(format!("case {id}"))?;
+                cases.push(case);
+            }
         }
         cases.sort_by_key(|case| Reverse(case.opened_at()));
         Ok(cases)
@@ -213,23 +215,38 @@ impl Cases<'_> {
     /// Returns the content of a file that is attached to a case, and logs the access. Fails if this
     /// user isn't assigned to the case, or if the file belongs to another one.
     pub fn file(&self, id: Uuid, document: Digest) -> Result<Vec<u8>, StoreError> {
-        if !self.read(id)?.files().any(|(_, own)| own == document) {
-            return no_such_case();
+        if !self.read(id)?.files().any(|(_, attached)| attached == document) {
+            return Err(no_such_case());
         }
-        self.store.note_read(self.user, format!("file {document} of case {id}"), Purpose::Case)?;
-        self.store.private.find(document)?.map_or_else(no_such_case, |record| Ok(record.content))
+        self.log_read(format!("file {document} of case {id}"))?;
+        let record = self.store.private.find(document)?.ok_or_else(no_such_case)?;
+        Ok(record.content)
     }
 
-    /// Returns a case and logs the access. Fails if this user isn't assigned to it.
-    pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
-        let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
-        let Some(case) = self.load(id, client)? else { return no_such_case() };
-        self.store.note_read(self.user, format!("case {id}"), Purpose::Case)?;
-        Ok(case)
+    /// Adds an event to a case, and returns the commitment of the new entry.
+    pub fn add(&self, id: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
+        let case = self.read_for_update(id)?;
+        if let CaseEvent::Assigned(assignees) = &event {
+            // The index comes first. After a crash in between, the previous assignees still see the
+            // case; in the opposite order, perhaps no one would.
+            self.index_new_assignees(&case, assignees)?;
+        }
+        self.append_entry(case.client, id, event)
     }
 
-    /// Reads a case in order to add to it. Fails if it is closed.
-    fn read_open(&self, id: Uuid) -> Result<Case, StoreError> {
+    /// Attaches a file to a case, and returns the commitment of the new entry. The file is excluded
+    /// from the client's data export.
+    pub fn attach(&self, id: Uuid, file: &str, content: Vec<u8>) -> Result<Digest, StoreError> {
+        let client = self.read_for_update(id)?.client;
+        let mut record =
+            Record::new(client.into(), Purpose::Case, Kind::Document, self.now, content);
+        record.head.file = Some(file.to_owned());
+        let document = self.store.private.add(client, &record, self.now)?;
+        self.append_entry(client, id, CaseEvent::Attached { file: file.to_owned(), document })
+    }
+
+    /// Like [`Self::read`], but also fails if the case is closed.
+    fn read_for_update(&self, id: Uuid) -> Result<Case, StoreError> {
         let case = self.read(id)?;
         if case.is_closed {
             return Err(StoreError::Refused("the case is closed: open another one".to_owned()));
@@ -237,34 +254,87 @@ impl Cases<'_> {
         Ok(case)
     }
 
-    /// Adds an event to a case. Returns the commitment of its record.
-    pub fn add(&self, id: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
-        let case = self.read_open(id)?;
-        if let CaseEvent::Assigned(users) = &event {
-            let Some((_, first_record, _)) = case.entries.first().filter(|_| !users.is_empty())
-            else {
-                return Err(StoreError::Refused(
-                    "at least one user must be assigned to the case".to_owned(),
-                ));
-            };
-            // List the case for new assignees before assigning them. After a crash in between, the
-            // previous assignees still see it; in the opposite order, perhaps no one would.
-            let new_users: BTreeSet<_> = users.difference(&case.users).copied().collect();
-            self.list_for(&new_users, id, *first_record)?;
-        }
-        self.record(case.client, id, event)
+    /// Loads a case without logging the access. Returns `None` unless this user is assigned to it.
+    fn load_if_assigned(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
+        let client_entries = self.store.private.contents::<Entry>(
+            client.into(),
+            Purpose::Case,
+            GENERAL,
+            Kind::Case,
+        )?;
+        let entries = client_entries
+            .into_iter()
+            .map(|(commitment, at, entry)| StoredEntry { at, commitment, entry })
+            .filter(|stored| stored.entry.case == id)
+            .collect();
+        let case = Case::from_entries(id, client, entries);
+        Ok(case.users.contains(&self.user).then_some(case))
     }
 
-    /// Attaches a file to a case, and returns the commitment of the new entry. The file is excluded
-    /// from the client's data export.
-    pub fn attach(&self, id: Uuid, file: &str, content: Vec<u8>) -> Result<Digest, StoreError> {
-        let client = self.read_open(id)?.client;
-        let mut record =
-            Record::new(client.into(), Purpose::Case, Kind::Document, self.now, content);
-        record.head.file = Some(file.to_owned());
-        let document = self.store.private.add(client, &record, self.now)?;
-        self.record(client, id, CaseEvent::Attached { file: file.to_owned(), document })
+    /// Stores an entry, records that in the access log, and returns the entry's commitment.
+    fn append_entry(
+        &self,
+        client: ClientId,
+        case: Uuid,
+        event: CaseEvent,
+    ) -> Result<Digest, StoreError> {
+        let entry = Entry { case, user: self.user, event };
+        let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
+        let commitment = self.store.private.add(client, &record, self.now)?;
+        self.store.note(&AccessLogEntry::Case(commitment), self.now)?;
+        Ok(commitment)
     }
+
+    fn log_read(&self, what: String) -> Result<(), StoreError> {
+        self.store.note_read(self.user, what, Purpose::Case)
+    }
+
+    /// Returns the ID and the client of every case that this user was ever assigned to.
+    fn read_index(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
+        let index = self.store.ids.cases(self.user);
+        let mut clients = BTreeMap::new();
+        for (_, row) in self.store.private.records(index, Purpose::Case)? {
+            let (case, first_entry) = row.read::<IndexRow>()?;
+            // The entry is gone if its client has been erased.
+            if let Some(record) = self.store.private.find(first_entry)? {
+                clients.insert(case, ClientId(record.head.subject.0));
+            }
+        }
+        Ok(clients)
+    }
+
+    /// Adds the case to the index of each of `assignees` who isn't currently assigned. Fails if
+    /// `assignees` is empty.
+    fn index_new_assignees(
+        &self,
+        case: &Case,
+        assignees: &BTreeSet<UserId>,
+    ) -> Result<(), StoreError> {
+        if assignees.is_empty() {
+            return Err(StoreError::Refused(
+                "at least one user must be assigned to the case".to_owned(),
+            ));
+        }
+        let first_entry = case.entries.first().ok_or_else(no_such_case)?;
+        for user in assignees.difference(&case.users) {
+            self.add_to_index(*user, (case.id, first_entry.commitment))?;
+        }
+        Ok(())
+    }
+
+    fn add_to_index(&self, user: UserId, row: IndexRow) -> Result<(), StoreError> {
+        let index = self.store.ids.cases(user);
+        // Like the access log, an index belongs to no client, and survives every erasure.
+        let record = Record::json(index, Purpose::Case, Kind::AccessLog, self.now, &row)?;
+        self.store.private.add(NO_CLIENT, &record, self.now)?;
+        Ok(())
+    }
+}
+
+/// The error for both another user's case and a nonexistent one, so that the caller can't tell them
+/// apart.
+fn no_such_case() -> StoreError {
+    StoreError::Refused("there is no such case".to_owned())
 }
 
 #[cfg(test)]
@@ -327,7 +397,7 @@ mod tests {
             cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         }
         cases_of(OTHER).open(CLIENT, "uses many names").unwrap();
-        let read = |user| cases_of(user).clients_by_case().unwrap().len();
+        let read = |user| cases_of(user).read_index().unwrap().len();
         assert_eq!((read(OFFICER), read(OTHER)), (3, 1));
     }
 
@@ -337,7 +407,7 @@ mod tests {
         let (private_store, store, now) = test_stores(directory.path());
         let cases = Cases { store: &store, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
-        let records = cases.read(case).unwrap().entries.into_iter().map(|(_, record, _)| record);
+        let records = cases.read(case).unwrap().entries.into_iter().map(|stored| stored.commitment);
         let to = Recipient { to: "the police", reason: "a court order", is_secret: true };
         private_store.disclose(&records.collect(), to, &directory.path().join("out"), now).unwrap();
         assert_eq!(cases.read(case).unwrap().entries.len(), 2);

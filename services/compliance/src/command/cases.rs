@@ -12,10 +12,7 @@ use strongroom_service::clock;
 use strongroom_terminal::{CliOutput, read_file};
 use uuid::Uuid;
 
-use crate::{
-    cases::{CaseEvent, Cases},
-    server::Config,
-};
+use crate::{cases::Cases, server::Config};
 
 #[derive(Subcommand)]
 pub(super) enum CaseCommand {
@@ -92,10 +89,8 @@ fn export(
     make_private_directory(out)?;
     let write_file =
         |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, IfExists::Keep);
-    for (_at, _commitment, entry) in &case.entries {
-        if let CaseEvent::Attached { document, .. } = &entry.event
-            && let Some(record) = private_store.find(*document)?
-        {
+    for (_, document) in case.files() {
+        if let Some(record) = private_store.find(document)? {
             write_file(&format!("{document}.document"), &record.content)?;
         }
     }

@@ -14,7 +14,7 @@ use strongroom_domain::{
 };
 
 use crate::{
-    follower::read,
+    follower::decode_entry,
     journal::JournalError,
     log_copy::{LogCopy, LogCopyError},
     signing_history::SigningHistory,
@@ -107,7 +107,7 @@ fn check_certificate(
     let mut content = CopyContent::default();
     let mut first = None;
     LogCopy::open(copy, acknowledged, |entry, leaf, payload| {
-        let recorded = read(entry, payload, leaf)?;
+        let recorded = decode_entry(entry, payload, leaf)?;
         strongroom_chains::accept(&mut verified, &recorded, |_, _| ())?;
         first.get_or_insert(recorded.head.leaf);
         if recorded.head == rollback.from {

@@ -80,13 +80,13 @@ pub fn prepare(
     let copy = directory.join("log.jsonl");
     let follower = Follower::open_with(CopyAccess::ReadOnly, &copy, journal, pinned, now, earlier)?;
     write(directory, sealer, &follower)?;
-    Ok(PreparedSnapshot { head: follower.head(), replayed: follower.applied() })
+    Ok(PreparedSnapshot { head: follower.head(), replayed: follower.entries_since_snapshot() })
 }
 
 /// Writes a snapshot if the next startup would otherwise be slow. The log copy must be committed
 /// first. A failure is only logged.
 pub(crate) fn write_if_due(directory: &Path, sealer: &Sealer, follower: &mut Follower) {
-    if follower.applied() < MAX_MISSING_ENTRIES {
+    if follower.entries_since_snapshot() < MAX_MISSING_ENTRIES {
         return;
     }
     match write(directory, sealer, follower) {

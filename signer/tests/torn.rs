@@ -148,7 +148,7 @@ fn continuing_from_snapshots_equals_applying_every_entry() {
         let before = snapshot.as_deref().map(|mut json| snapshot::read(&mut json).unwrap());
         let follower = life.follow_from(before, &life.copy[..*end], *head).unwrap();
         assert_eq!(follower.head(), *head);
-        assert_eq!(follower.applied(), 1);
+        assert_eq!(follower.entries_since_snapshot(), 1);
         snapshot = Some(written(&follower));
     }
     let (_, _, last) = life.last();

@@ -254,7 +254,7 @@ fn follow(export: &Path, home: &Path) {
     let snapshot = snapshot::read(home, &sealer, &pinned);
     let follower = Follower::open(export, journal, pinned, clock(), snapshot).unwrap();
     let entries = follower.head().position;
-    let applied = follower.applied();
+    let applied = follower.entries_since_snapshot();
     let took = started.elapsed();
     println!(
         "a signer verified {entries} entries and applied {applied} in {took:.1?}, and uses {} MiB",

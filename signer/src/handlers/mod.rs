@@ -184,14 +184,14 @@ impl Signer {
         // A crash may have lost the arrival times of the copy's last entries, so they count as
         // arriving now.
         signing_history.read(read_at, follower.arrivals().newest());
-        signing_history.record_arrivals(follower.unwritten_arrivals())?;
+        signing_history.record_arrivals(follower.take_unwritten_arrivals())?;
         // Nothing more can be signed for transfers that have ended.
         let state = follower.verified()?.state();
         signing_history.retain(|id| !state.has_ended(id));
         let halt_view = Mutex::new(halts::HaltView::new(state));
         // An air-gapped signer's log goes to its custodians' screen.
         if state.governance.in_force().is_ok_and(|governance| !governance.is_offline(id)) {
-            tracing::info!(replayed = follower.applied(), head = %follower.head(), "opened the log copy");
+            tracing::info!(replayed = follower.entries_since_snapshot(), head = %follower.head(), "opened the log copy");
         }
         snapshot::write_if_due(&directory, &sealer, &mut follower);
         Ok(Self {
@@ -354,14 +354,14 @@ impl Signer {
         // The follower is still locked, so no other request can journal the new head without this
         // time.
         self.signing_history.read(read_at, follower.arrivals().newest());
-        if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
+        if let Some(signed_head) = signed_head.filter(|signed| follower.is_signed_head(signed)) {
             self.signing_history.keep_signed_head(signed_head);
         }
         if let Ok(verified) = follower.verified() {
             *self.halt_view() = halts::HaltView::new(verified.state());
             self.ceremonies().evict_ended(verified.state());
         }
-        let arrivals = follower.unwritten_arrivals();
+        let arrivals = follower.take_unwritten_arrivals();
         drop(follower);
         // Even if an entry was invalid, those before it were applied, so record their arrivals
         // first.

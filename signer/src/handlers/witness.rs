@@ -105,7 +105,7 @@ impl Signer {
         // The entries existed by `cosigned_at`, even if this signer received them later, so their
         // waiting periods may have begun earlier than it assumed.
         let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
-        let is_earlier = follower.prove(mark, self.now());
+        let is_earlier = follower.record_witnessed_arrival(mark, self.now());
         if self.require_not_halted().is_ok() {
             self.destroy_old_shares(&follower);
         }

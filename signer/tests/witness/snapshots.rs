@@ -36,13 +36,13 @@ fn stopped() -> SignerHome {
 #[test]
 fn a_signer_applies_only_the_entries_after_its_snapshot() {
     let mut home = stopped();
-    assert_eq!(home.follower().applied(), 0);
+    assert_eq!(home.follower().entries_since_snapshot(), 0);
     home.ledger.grow(2);
     let signer = home.reader();
     cosigned(send_request(&signer, &home.ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
-    assert_eq!(home.follower().applied(), 2);
+    assert_eq!(home.follower().entries_since_snapshot(), 2);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
     let cut = own[..own.len() - 1].to_vec();
     for (what, bytes) in [("changed", changed), ("foreign", foreign), ("cut", cut)] {
         fs::write(snapshot_path(&home), bytes).unwrap();
-        assert_eq!(home.follower().applied(), home.ledger.size(), "{what}");
+        assert_eq!(home.follower().entries_since_snapshot(), home.ledger.size(), "{what}");
     }
     // Correctly encrypted for this signer and log, but in a format that this build can't parse.
     let context = format!("signer:{}/log:{}", home.me, home.genesis());
@@ -63,9 +63,9 @@ fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
     home.sealer()
         .write_snapshot(&home.directory().join(snapshot::DIRECTORY), &context, older)
         .unwrap();
-    assert_eq!(home.follower().applied(), home.ledger.size(), "in an older format");
+    assert_eq!(home.follower().entries_since_snapshot(), home.ledger.size(), "in an older format");
     fs::write(snapshot_path(&home), own).unwrap();
-    assert_eq!(home.follower().applied(), 0);
+    assert_eq!(home.follower().entries_since_snapshot(), 0);
 }
 
 #[test]
@@ -77,7 +77,11 @@ fn a_snapshot_of_rolled_back_entries_is_ignored() {
     stop(&home, &home.ledger);
     let certificate = home.ledger.rollback(ledger.size(), home.ledger.state.head);
     roll_back(home.directory(), home.genesis(), &certificate).unwrap();
-    assert_eq!(home.follower().applied(), ledger.size(), "the snapshot is ahead of the log copy");
+    assert_eq!(
+        home.follower().entries_since_snapshot(),
+        ledger.size(),
+        "the snapshot is ahead of the log copy"
+    );
     // The log grows past the snapshot's position again, with different entries.
     ledger.run(Command::RollBackLog(certificate));
     ledger.grow(4);
@@ -85,7 +89,11 @@ fn a_snapshot_of_rolled_back_entries_is_ignored() {
     cosigned(send_request(&signer, &ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
-    assert_eq!(home.follower().applied(), ledger.size(), "the copy has other entries there");
+    assert_eq!(
+        home.follower().entries_since_snapshot(),
+        ledger.size(),
+        "the copy has other entries there"
+    );
 }
 
 #[test]
@@ -122,7 +130,7 @@ fn a_snapshot_is_prepared_beside_the_running_signer_up_to_its_acknowledged_entry
     assert_eq!(fs::read(home.copy()).unwrap(), torn);
     assert_eq!(home.prepare(false, clock).unwrap().replayed, 0);
     drop(signer);
-    assert_eq!(home.follower().applied(), 0);
+    assert_eq!(home.follower().entries_since_snapshot(), 0);
     // The roots and the offsets came from the snapshot.
     let cosigned_size = home.ledger.size();
     home.ledger.grow(2);
@@ -135,7 +143,7 @@ fn only_prepare_all_reads_the_entries_before_the_snapshot() {
     let home = stopped();
     let copy = fs::read_to_string(home.copy()).unwrap();
     fs::write(home.copy(), copy.replacen("test-house", "test-mouse", 1)).unwrap();
-    assert_eq!(home.follower().applied(), 0);
+    assert_eq!(home.follower().entries_since_snapshot(), 0);
     home.prepare(false, clock).unwrap();
     home.prepare(true, clock).unwrap_err();
 }

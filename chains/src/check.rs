@@ -410,11 +410,11 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     let max_fee = attempts.request.fee_limit();
     let lost = context.fees_lost_before(attempt.attempt)?;
     let total_cost = cost.checked_add(lost);
-    if total_cost.is_none_or(|cost| cost > max_fee) {
+    let Some(total_cost) = total_cost.filter(|cost| *cost <= max_fee) else {
         let cost = total_cost.unwrap_or(attempt.fee);
         return Err(mismatch(reasons::transaction_above_max_fee(native(cost), native(max_fee))));
-    }
-    check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
+    };
+    check_leaves_change(attempts, &takes, total_cost)?;
     // Any other funds may be reserved for other transfers.
     if !wallet.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch(not_reserved(&wallet.funds, intent.transfer, &takes)));

@@ -194,10 +194,10 @@ impl RequiredPositions {
         }
     }
 
-    /// Returns the position that signing for a transfer depends on, or 0 if there is nothing to
+    /// Returns the position that signing for a transfer depends on, or `None` if there is nothing to
     /// sign.
-    pub fn for_transfer(&self, id: TransferId) -> u64 {
-        self.transfers.get(&id).copied().unwrap_or_default()
+    pub fn for_transfer(&self, id: TransferId) -> Option<u64> {
+        self.transfers.get(&id).copied()
     }
 
     /// Returns the position that a new proof of possession depends on.

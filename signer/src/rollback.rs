@@ -155,7 +155,9 @@ pub(crate) fn finish(
     // The rollback entry's events depend on the state, so recognize it by its command: a payload
     // without events, less its closing bracket.
     let command = Command::RollBackLog(certificate.clone());
-    let mut continued = RecordedEntry::payload(&command, &[]).unwrap_or_default();
+    let mut continued = RecordedEntry::payload(&command, &[]).map_err(|error| {
+        LogCopyError::Io { step: "truncate", path: copy.to_owned(), source: error.into() }
+    })?;
     continued.pop();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {

@@ -107,7 +107,7 @@ impl Reader<'_> {
             if scratch.block_history.first() == Some(&block) {
                 // The fork point is unknown. Starting over at the birth height could take weeks.
                 let depth = self.bus().read(|state| finalized_after(state, self.network));
-                let depth = depth.max(u64::try_from(MAX_BLOCKS).unwrap_or_default());
+                let depth = depth.max(u64::try_from(MAX_BLOCKS).unwrap_or(u64::MAX));
                 let from = block.height.saturating_sub(depth);
                 tracing::warn!(network = %self.network, from, "rescanning after a deep reorg");
                 scratch.verified.blocks.clear();

@@ -74,7 +74,10 @@ impl Tree {
             return Err(corrupt(head.size, &reason));
         }
         let pending = match Tile::in_tree(0, head.size / u64::from(TILE_WIDTH), head.size) {
-            Some(tile) => tiles.hashes(tile).unwrap_or_default().to_vec(),
+            Some(tile) => tiles
+                .hashes(tile)
+                .ok_or_else(|| corrupt(head.size, "the last tile is missing"))?
+                .to_vec(),
             None => Vec::new(),
         };
         Ok(Self { frontier, pending, completed_hashes: CompletedHashes::default() })

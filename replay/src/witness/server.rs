@@ -85,7 +85,8 @@ async fn respond(
         (_, _) => WitnessResponse::text(404, ROUTES),
     };
     let mut response = Response::new(result.body);
-    *response.status_mut() = hyper::StatusCode::from_u16(result.status).unwrap_or_default();
+    *response.status_mut() = hyper::StatusCode::from_u16(result.status)
+        .unwrap_or(hyper::StatusCode::INTERNAL_SERVER_ERROR);
     let content_type = header::HeaderValue::from_static(result.content_type);
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     Ok(response)

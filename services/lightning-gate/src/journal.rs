@@ -139,15 +139,19 @@ fn sat(amount: Amount) -> i64 {
     i64::try_from(amount.units()).unwrap_or(i64::MAX)
 }
 
+/// Reads an integer that is negative only in a corrupt journal.
+fn unsigned(row: &Row<'_>, column: usize) -> Result<u64> {
+    let value: i64 = row.get(column)?;
+    u64::try_from(value).map_err(|_| Error::IntegralValueOutOfRange(column, value))
+}
+
 fn amount(row: &Row<'_>, column: usize) -> Result<Amount> {
-    let satoshis: i64 = row.get(column)?;
-    Ok(Amount::new(u128::try_from(satoshis).unwrap_or_default()))
+    Ok(Amount::new(unsigned(row, column)?.into()))
 }
 
 /// Reads an event's number and hash, which form a chain like blocks.
 fn block(row: &Row<'_>, column: usize) -> Result<BlockRef> {
-    let number: i64 = row.get(column)?;
-    let height = u64::try_from(number).unwrap_or_default();
+    let height = unsigned(row, column)?;
     let hash: String = row.get(column.saturating_add(1))?;
     Ok(BlockRef { height, hash: hash.into() })
 }

@@ -329,6 +329,17 @@ fn unreadable(error: &serde_json::Error) -> LndError {
     LndError::Unavailable(format!("its response can't be read: {error}"))
 }
 
+/// Decodes a payment hash or a public key. Sending an empty one instead could make a payment look
+/// unknown to lnd.
+fn hex_argument(text: &str) -> Result<Vec<u8>, LndError> {
+    /// The gRPC status for a malformed request.
+    const INVALID_ARGUMENT: u32 = 3;
+    hex::decode(text).map_err(|error| LndError::Refused {
+        code: INVALID_ARGUMENT,
+        message: format!("`{text}` is not hex: {error}"),
+    })
+}
+
 fn field<T: DeserializeOwned>(response: &Value, name: &str) -> Result<T, LndError> {
     T::deserialize(response.get(name).unwrap_or(&Value::Null)).map_err(|error| unreadable(&error))
 }
@@ -462,7 +473,7 @@ impl Lnd {
 
     /// Cancels an invoice. Succeeds if it is already canceled, and fails if it has been paid.
     pub async fn cancel_invoice(&self, hash: &str) -> Result<(), LndError> {
-        let hash = STANDARD.encode(hex::decode(hash).unwrap_or_default());
+        let hash = STANDARD.encode(hex_argument(hash)?);
         self.post("/v2/invoices/cancel", &json!({ "payment_hash": hash })).await.map(drop)
     }
 
@@ -473,7 +484,7 @@ impl Lnd {
 
     /// Returns the current state of the payment with this hash, or `None` if lnd doesn't know it.
     pub async fn payment(&self, hash: &str) -> Result<Option<Payment>, LndError> {
-        let hash = URL_SAFE.encode(hex::decode(hash).unwrap_or_default());
+        let hash = URL_SAFE.encode(hex_argument(hash)?);
         let request = self.request(Method::GET, &format!("/v2/router/track/{hash}"));
         let first = async {
             let first = self.parts(request.timeout(RESPONSE_TIMEOUT)).await?.read().await?;
@@ -565,7 +576,7 @@ impl Lnd {
         memo: &str,
     ) -> Result<(), LndError> {
         let body = json!({
-            "node_pubkey": STANDARD.encode(hex::decode(peer.as_str()).unwrap_or_default()),
+            "node_pubkey": STANDARD.encode(hex_argument(peer.as_str())?),
             "local_funding_amount": amount,
             "private": false,
             "sat_per_vbyte": rate,

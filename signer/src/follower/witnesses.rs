@@ -6,7 +6,7 @@
 //! request handlers require enough of them before they act on an entry.
 
 use strongroom_domain::{
-    Event, Refusal, Timestamp,
+    Event, Refusal, Timestamp, TransferId,
     governance::{GovernanceEvent, UserChange},
 };
 use strongroom_eventlog::WitnessedCheckpoint;
@@ -27,6 +27,12 @@ impl Follower {
         // An overlap of 1 is a majority: any two majorities have a witness in common.
         let majority = self.replayed.verified.state().governance.in_force()?.cosignatures(1);
         Ok(self.witness_progress.size(majority))
+    }
+
+    /// Returns the position that witnesses must have cosigned before this signer acts on an open
+    /// transfer. If none was recorded, which would be a bug, they must have cosigned the whole log.
+    pub(crate) fn position_to_witness(&self, transfer: TransferId) -> u64 {
+        self.required_positions().for_transfer(transfer).unwrap_or(self.head().position.get())
     }
 
     /// Requires that enough witnesses have cosigned the entry at `position`, however long ago.

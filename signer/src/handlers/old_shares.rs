@@ -72,7 +72,7 @@ fn destroy(path: &Path) -> std::io::Result<bool> {
         Err(error) => return Err(error),
     };
     let mut file = fs::OpenOptions::new().write(true).open(path)?;
-    file.write_all(&vec![0; usize::try_from(length).unwrap_or_default()])?;
+    file.write_all(&vec![0; usize::try_from(length).map_err(std::io::Error::other)?])?;
     file.sync_all()?;
     drop(file);
     // A crash during a restore or a reseal can leave a draft with the same share.

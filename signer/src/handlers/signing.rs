@@ -83,7 +83,7 @@ impl Signer {
             verified.authorized(transfer, attempt, now)?
         };
         // Without recent cosignatures, the server could withhold newer entries, such as a freeze.
-        let position = follower.required_positions().for_transfer(transfer);
+        let position = follower.position_to_witness(transfer);
         follower.require_recently_cosigned(
             position,
             verified.state().overlap(authorized.attempt().key),
@@ -160,7 +160,7 @@ impl Signer {
         }
         // No key is used, so a majority of witnesses (an overlap of 1) suffices, however old the
         // cosignatures.
-        follower.require_cosigned(follower.required_positions().for_transfer(transfer), 1)?;
+        follower.require_cosigned(follower.position_to_witness(transfer), 1)?;
         let log = state.governance.in_force()?.log;
         // Keep the follower locked, so that the transfer's signing history can't be pruned
         // meanwhile.

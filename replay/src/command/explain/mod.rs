@@ -199,7 +199,7 @@ impl Explain {
             subject_state: story.subject_state(verifier.state()).ok_or_else(not_there)?,
             log: governance.log.to_string(),
             origin: governance.origin(),
-            genesis: genesis.unwrap_or_default(),
+            genesis: genesis.ok_or_else(not_there)?,
             head: verifier.head(),
             tree: verifier.tree(),
             chapters: chapters.collect(),

@@ -13,7 +13,7 @@ pub trait Aggregate: Default + Clone {
     /// The requests that the aggregate accepts.
     type Command;
     /// The events in its stream.
-    type Event: Clone + Into<crate::Event>;
+    type Event: Clone;
 
     /// Returns the events that `command` produces, or the reason for refusing it. Has no side
     /// effects.
@@ -46,3 +46,53 @@ pub struct Corrupt {
 /// [`Aggregate::evolve`] reports this as [`Corrupt`], which names the aggregate and the event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct EventMismatch;
+
+/// Declares an aggregate's event enum and one struct per event. In
+/// `pub struct Name = "type" { … }`, the string is the type under which the log stores the event.
+macro_rules! events {
+    ($name:ident: $($(#[$doc:meta])* pub struct $variant:ident = $kind:literal $fields:tt)*) => {
+        $($(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct $variant $fields)*
+
+        /// The events of this module's aggregate.
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        #[allow(clippy::large_enum_variant, reason = "few events are in memory at a time")]
+        pub enum $name {
+            $($(#[$doc])* $variant($variant),)*
+        }
+
+        impl $name {
+            /// Returns the event's type string, as stored in the log.
+            pub const fn kind(&self) -> &'static str {
+                match self { $(Self::$variant(_) => $kind,)* }
+            }
+
+            /// The type strings of all of this aggregate's events.
+            pub const KINDS: &'static [&'static str] = &[$($kind),*];
+
+            /// Encodes the fields as compact JSON, in declaration order.
+            pub fn encode(&self) -> Result<Vec<u8>, serde_json::Error> {
+                match self { $(Self::$variant(fields) => serde_json::to_vec(fields),)* }
+            }
+
+            /// Decodes an event from its type string and JSON fields. Returns `None` if the type
+            /// belongs to another aggregate or is unknown.
+            pub fn decode(kind: &str, fields: &[u8]) -> Option<Result<Self, serde_json::Error>> {
+                match kind {
+                    $($kind => Some(serde_json::from_slice(fields).map(Self::$variant)),)*
+                    _ => None,
+                }
+            }
+        }
+
+        $(impl From<$variant> for $name {
+            fn from(fields: $variant) -> Self {
+                Self::$variant(fields)
+            }
+        })*
+    };
+}
+
+pub(crate) use events;

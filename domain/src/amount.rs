@@ -139,6 +139,18 @@ impl FromStr for Amount {
 
 as_text!(Amount);
 
+/// The number of decimal places of the reference currency.
+pub const CENTS: u8 = 2;
+
+/// Formats an amount as a decimal number without trailing zeros. The inverse of [`parse_amount`].
+pub fn format_amount(amount: Amount, places: u8) -> String {
+    let text = amount.with_decimals(places);
+    if !text.contains('.') {
+        return text;
+    }
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

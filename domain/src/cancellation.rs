@@ -13,11 +13,10 @@
 //! refund is unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId,
+    AccountId, Amount, Asset, Intent, Txid, WalletId,
     attestation::{Attestations, AttestedFact},
-    reasons,
     transfer::{Transfer, TransferEvent, TransferRequest},
-    wallet::{Funds, OutPoint, Utxo, Wallet, tokens_in},
+    wallet::{Funds, Utxo, Wallet, tokens_in},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,11 +30,11 @@ pub struct Cancellations(BTreeMap<AccountId, BTreeMap<Txid, Returned>>);
 
 /// A refund that is tied to the outputs of one transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Returned {
+pub(crate) struct Returned {
     /// The wallet that owns the transaction's outputs.
-    wallet: WalletId,
+    pub(crate) wallet: WalletId,
     /// The part of the refund that the account has not yet paid out again.
-    amount: Amount,
+    pub(crate) amount: Amount,
 }
 
 /// A UTXO transaction that the server reported as confirmed.
@@ -147,6 +146,11 @@ fn outcomes_of_batch(
 }
 
 impl Cancellations {
+    /// Returns the refunds that `account` has yet to spend, in any wallet.
+    pub(crate) fn refunds(&self, account: AccountId) -> impl Iterator<Item = &Returned> {
+        self.0.get(&account).into_iter().flat_map(BTreeMap::values)
+    }
+
     /// Updates what each account must spend, if `event` confirms a payment or a cancellation.
     ///
     /// `transfer`, `wallets` and `attestations` must be in their state before the event.
@@ -236,67 +240,4 @@ impl Cancellations {
         let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);
         in_wallet.map(|(transaction, _)| transaction).collect()
     }
-}
-
-/// Returns the refunds that the account must spend first. Excludes retired wallets, which hold only
-/// what sweeps left behind.
-fn refunds_to_spend(state: &State, account: AccountId) -> Vec<Returned> {
-    let is_retired = |wallet: WalletId| {
-        let active_wallet = state.active_wallet(wallet).ok();
-        let key =
-            active_wallet.and_then(|active_wallet| state.key(active_wallet.key).existing().ok());
-        key.is_some_and(|key| key.retired)
-    };
-    let outputs = state.cancellations.0.get(&account).into_iter().flat_map(BTreeMap::values);
-    outputs.copied().filter(|returned| !is_retired(returned.wallet)).collect()
-}
-
-/// Refuses a withdrawal if the outputs that the account must spend first are all in other wallets.
-pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let outputs = refunds_to_spend(state, intent.account);
-    let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
-    let Some(other) = wallets.first().filter(|_| !wallets.contains(&intent.wallet)) else {
-        return Ok(());
-    };
-    ErrorCode::Cancellation.refuse(reasons::refund_in_other_wallet(*other))
-}
-
-/// Refuses a withdrawal's first attempt unless it spends an output of each transaction in
-/// [`Cancellations::required_parents`].
-pub(crate) fn check_utxos(
-    state: &State,
-    request: &TransferRequest,
-    utxos: &[OutPoint],
-) -> Result<(), Refusal> {
-    if request.is_internal() {
-        return Ok(());
-    }
-    let Intent { account, wallet, .. } = request.intent;
-    let needed = state.cancellations.required_parents(account, wallet);
-    let missing = |id: &&Txid| !utxos.iter().any(|utxo| utxo.txid == **id);
-    let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
-    ErrorCode::Cancellation.refuse(reasons::refund_output_not_spent(id))
-}
-
-/// Refuses a book transfer of funds that a cancellation refunded.
-///
-/// The receiving account would not have to spend the cancellation's outputs, so its withdrawals
-/// would be valid even if the cancellation was falsely reported.
-pub(crate) fn check_book_transfer(
-    state: &State,
-    account: AccountId,
-    amount: Amount,
-) -> Result<(), Refusal> {
-    let active_account = state.active_account(account)?;
-    // Funds on hold don't count, because their payment may have been signed with other inputs
-    // before the cancellation.
-    let available = active_account.available();
-    let outputs = refunds_to_spend(state, account);
-    let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
-    let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();
-    if amount <= bookable {
-        return Ok(());
-    }
-    ErrorCode::Cancellation
-        .refuse(reasons::refund_blocks_book_transfer(active_account.asset.amount(bookable)))
 }

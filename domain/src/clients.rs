@@ -7,7 +7,7 @@
 
 use crate::{
     Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId,
-    account::AccountKind, event::events, governance::ServiceAccountSignature, policy::Label,
+    account::AccountKind, aggregate::events, governance::ServiceAccountSignature, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,7 +93,7 @@ pub struct ClientOrigin {
 pub struct Clients {
     known: BTreeMap<ClientId, ClientStatus>,
     /// The clients that have an external ID. Never pruned, so that the ID is unique forever.
-    #[serde(deserialize_with = "crate::state::packed")]
+    #[serde(deserialize_with = "crate::packed::packed")]
     origins: BTreeMap<ClientId, ClientOrigin>,
     /// An index of active clients by review deadline, which avoids scanning `known`.
     reviews: BTreeMap<Timestamp, BTreeSet<ClientId>>,

@@ -10,10 +10,9 @@
 
 use crate::{
     AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
-    ProposalId, Reason, SignerId, Timestamp, TransferId, UserId, WalletId,
+    ProposalId, Reason, SignerId, Spends, Timestamp, TransferId, UserId, WalletId,
     account::{AccountKind, NameRequested},
     approval_key::VoteEvidence,
-    approval_message::Vote,
     attestation::{Attestation, AttestedFact, ChainClaim},
     clients,
     deposit::{BlockRef, DepositSeen},
@@ -31,6 +30,7 @@ use crate::{
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer, subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
+    vote::Vote,
     wallet::{AddressDerived, OutPoint, PlannedWallet, Tier, Utxo},
 };
 use serde::{Deserialize, Serialize};
@@ -421,14 +421,13 @@ impl Command {
     }
 }
 
-/// The wallet funds that are reserved for a transfer, so that no other transfer uses them.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Spends {
-    /// These UTXOs, on UTXO networks.
-    Utxos(Vec<OutPoint>),
-    /// Part of the balance, and this account nonce (Ethereum family and Starknet).
-    AccountNonce(u64),
-    /// Part of the balance, on networks with neither UTXOs nor account nonces.
-    Balance,
+impl proposal::Approved {
+    /// Returns the evidence for this approval, which a bulk approval stores in its command.
+    /// `command` must come from the same log entry as the event.
+    pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a VoteEvidence> {
+        if let Command::BulkApprove { evidence, .. } = command {
+            return Some(evidence);
+        }
+        self.evidence.as_ref()
+    }
 }

@@ -6,7 +6,7 @@
 //! review it periodically. The compliance server looks counterparties up by TLS key or by host.
 
 use crate::{
-    Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, event::events,
+    Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, aggregate::events,
     policy::Label, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@
 //! and still prevent reuse, by refusing any new ID that is not higher than the pruned ones
 //! (`closed.rs`).
 
-use crate::{TextError, Timestamp, text::as_text};
+use crate::{Date, TextError, Timestamp, policy::Label, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
@@ -86,7 +86,7 @@ impl ClientId {
     /// Derives a client's ID from the institution's own ID for that client, so that a compromised
     /// server can't map an external ID to another client.
     #[must_use]
-    pub fn derive(external_id: &crate::policy::Label) -> Self {
+    pub fn derive(external_id: &Label) -> Self {
         Self(derived("strongroom/client/v1", &[external_id.as_str()]))
     }
 }
@@ -143,6 +143,16 @@ impl DepositId {
 }
 
 impl TransferId {
+    /// Derives the ID of the transfer that pays an order placed on the date `order_date`.
+    ///
+    /// The ID also depends on the account, so that a caller acting for one client can't use up
+    /// another client's external IDs.
+    #[must_use]
+    pub fn for_order(account: AccountId, external_id: &Label, order_date: Date) -> Self {
+        let parts = [&*account.to_string(), &external_id.to_string(), &order_date.to_string()];
+        Self(dated("strongroom/payout/v1", &parts, order_date.start()))
+    }
+
     /// Derives the ID of a gas top-up for a deposit's sweep, so that every reader of the log can
     /// verify which deposit it is for.
     #[must_use]
@@ -162,6 +172,13 @@ impl TransferId {
 }
 
 impl ProposalId {
+    /// Derives the ID of the proposal for a book transfer order placed on the date `order_date`.
+    #[must_use]
+    pub fn for_order(external_id: &Label, order_date: Date) -> Self {
+        let parts = [&*external_id.to_string(), &order_date.to_string()];
+        Self(dated("strongroom/booking/v1", &parts, order_date.start()))
+    }
+
     /// Returns the timestamp that the ID starts with.
     pub(crate) fn date(self) -> Timestamp {
         date_of(self.0)
@@ -214,4 +231,11 @@ pub(crate) fn derived(tag: &str, parts: &[&str]) -> Uuid {
         *to = from;
     }
     uuid::Builder::from_custom_bytes(bytes).into_uuid()
+}
+
+impl FreezeId {
+    /// Whether this ID belongs to an emergency halt. Other freezes can't have a derived ID.
+    pub const fn is_halt(self) -> bool {
+        is_derived(self.0)
+    }
 }

@@ -4,7 +4,7 @@
 //! fee rates are not part of it: they are chosen later, for each attempt.
 
 use crate::{
-    AccountId, Address, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Refusal,
+    AccountId, Address, Amount, Asset, AssetAmounts, Date, Digest, ErrorCode, Network, Refusal,
     Timestamp, TransferId, WalletId, call::Call, policy::Label, reasons,
 };
 use serde::{Deserialize, Serialize};
@@ -204,5 +204,13 @@ impl Intent {
     /// differs.
     pub fn payers(&self) -> BTreeSet<AccountId> {
         [self.account, self.fee_account].into()
+    }
+}
+
+impl Intent {
+    /// Returns the order date, which the transfer's ID encodes, or `None` if the intent has no
+    /// external ID.
+    pub fn order_date(&self) -> Option<Date> {
+        self.external_id.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
     }
 }

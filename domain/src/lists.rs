@@ -10,7 +10,7 @@
 
 use crate::{
     Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Reason, Refusal, Timestamp,
-    event::events,
+    aggregate::events,
     governance::ServiceAccountSignature,
     policy::{Label, ListRules},
     reasons,

@@ -12,9 +12,9 @@
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId, WalletId,
-    approval_message,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed, RoundPublished},
+    message, signature,
 };
 use serde::{Deserialize, Serialize};
 
@@ -145,7 +145,7 @@ pub struct SignedHead {
     pub name_number: u32,
     /// The position and leaf hash of the signed entry.
     pub head: Head,
-    /// The log key's Ed25519 signature over [`approval_message::head`].
+    /// The log key's Ed25519 signature over [`crate::approval_message::head`].
     pub signature: Bytes,
 }
 
@@ -162,8 +162,8 @@ impl SignedHead {
 
     /// Returns whether the signature is valid for this log and key, under any name.
     pub fn is_signed_by(&self, log: LogId, log_key: &Bytes) -> bool {
-        let text = approval_message::head(log, self.name_number, self.head);
-        approval_message::verify(log_key, &text, &self.signature)
+        let text = message::head(log, self.name_number, self.head);
+        signature::verify(log_key, &text, &self.signature)
     }
 }
 

@@ -6,7 +6,7 @@
 
 use crate::{
     Command, DecodeError, Event, Stream,
-    governance::{UnknownProtocolVersion, check_protocol_version_is_known},
+    governance::{GovernanceEvent, NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion, UserChange},
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
@@ -182,4 +182,32 @@ fn split_event(element: &[u8], number: usize) -> Result<EventParts<'_>, Unreadab
     let stream = serde_json::from_slice(stream).map_err(|_| malformed())?;
     let kind: &str = serde_json::from_slice(kind).map_err(|_| malformed())?;
     Ok(EventParts { stream, kind, fields })
+}
+
+/// Fails if `events` activate a protocol version that this build does not support.
+///
+/// Merely proposing such a version passes, so that operators can downgrade to an older build until
+/// the quorum has approved it.
+pub(crate) fn check_protocol_version_is_known(
+    events: &[(Stream, Event)],
+) -> Result<(), UnknownProtocolVersion> {
+    match events.iter().filter_map(|(_, event)| protocol_version_begun_by(event)).max() {
+        Some(protocol_version) if protocol_version > NEWEST_PROTOCOL_VERSION => {
+            Err(UnknownProtocolVersion(protocol_version))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the protocol version that `event` activates, if any.
+fn protocol_version_begun_by(event: &Event) -> Option<u32> {
+    if let Event::Governance(GovernanceEvent::Initialized(initialized)) = event {
+        Some(initialized.governance.protocol_version)
+    } else if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = event
+        && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
+    {
+        Some(protocol_version)
+    } else {
+        None
+    }
 }

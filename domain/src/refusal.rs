@@ -4,7 +4,7 @@
 //! working as intended, and the caller has to change something. This distinguishes it from the
 //! other kinds of failure: a conflict, an unavailable dependency, or corrupt data.
 
-use crate::{Reason, TextError, text::as_text};
+use crate::{Reason, TextError, TransferId, reasons, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -26,6 +26,12 @@ impl Refusal {
     /// Creates a refusal from its class and its specific reason.
     pub fn new(code: ErrorCode, reason: Reason) -> Self {
         Self { code, reason }
+    }
+
+    /// Wraps the reason in one that names the member that caused the whole batch to be refused.
+    #[must_use]
+    pub fn for_member(self, member: TransferId) -> Self {
+        Self::new(self.code, reasons::batch_member_refused(member, self.reason))
     }
 }
 

@@ -7,6 +7,13 @@
 //! millions of accounts or transfers. Finished transfers, proposals and deposits are pruned after
 //! about a week, which the `prune` functions do (see `closed.rs`).
 
+mod allowances;
+mod balances;
+pub(crate) mod claims;
+pub(crate) mod epoch_claims;
+mod rendering;
+mod witnessing;
+
 use crate::{
     AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
     Digest, Event, FeeBudget, Head, KeyId, Network, PaymentRequest, ProposalId, RecordedEntry,
@@ -18,16 +25,17 @@ use crate::{
     clients::Clients,
     closed::{ClosedItem, ClosedItems, MAX_PRUNED_AT_ONCE},
     counterparties::Counterparties,
-    deposit::{BalanceIndex, Deposit, DepositEvent, DepositReversal, DepositSeen},
+    deposit::{Deposit, DepositEvent, DepositReversal, DepositSeen},
     freeze::Freezes,
     governance::{Governance, GovernanceEvent},
     key::{Key, KeyEvent},
     labels::Labels,
     lists::SanctionsLists,
     order::RecentOrders,
-    policy::Policy,
+    packed::packed,
+    policy::{BookDebit, Policy},
     price::Prices,
-    proposal::{Opened, Proposal, ProposalEvent, Subject, Votes},
+    proposal::{BookTransfer, Opened, Proposal, ProposalEvent, Subject, Votes},
     reconciliation::Reconciliation,
     reserves::{Reserves, ReservesEvent},
     screening::{Screening, ScreeningSubject},
@@ -40,19 +48,10 @@ use crate::{
     usage::{self, Usage},
     wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
 };
-use serde::{Deserialize, Deserializer, Serialize};
+use balances::BalanceIndex;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
-
-/// Deserializes a large B-tree map or set from a snapshot into densely packed nodes. Serde inserts
-/// elements one at a time, which leaves nodes almost half empty, whereas `collect` fills them.
-pub(crate) fn packed<'de, C, D>(deserializer: D) -> Result<C, D::Error>
-where
-    C: Deserialize<'de> + IntoIterator + FromIterator<C::Item>,
-    D: Deserializer<'de>,
-{
-    Ok(C::deserialize(deserializer)?.into_iter().collect())
-}
 
 /// The state of every aggregate as of one log entry, with the indexes derived from it.
 ///
@@ -962,5 +961,16 @@ fn count_cost(budget: &mut FeeBudget, request: &TransferRequest, event: &Transfe
         // This is a cancellation. Internal transfers never have a CPFP child, because on UTXO
         // networks their fee is subtracted from the amount.
         budget.attempt(intent.transfer, with_gas(returned.attempt.fee), funds);
+    }
+}
+
+impl BookTransfer {
+    /// Returns the debit of each account, for velocity limits.
+    pub(crate) fn debits(&self, state: &State, initiator: UserId) -> Vec<BookDebit> {
+        let debit = |(&account, &amount)| {
+            let ActiveAccount { client, asset, .. } = *state.active_account(account).ok()?;
+            Some(BookDebit { client, asset: asset.without_item(), amount, initiator })
+        };
+        self.from.iter().filter_map(debit).collect()
     }
 }

@@ -6,7 +6,7 @@
 //! an id, and holds nothing else about them.
 
 use crate::{
-    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, event::events,
+    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, aggregate::events,
     governance::ServiceAccountSignature, policy::Label, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@
 use super::AccountKind;
 use crate::{
     AccountId, Address, Amount, Asset, ClientId, DepositId, ProposalId, TransferId, UserId,
-    WalletId, event::events, policy::Label,
+    WalletId, aggregate::events, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 

@@ -12,7 +12,7 @@ mod tests;
 
 pub(crate) use web_authn::origin_host;
 
-use crate::{Bytes, ErrorCode, Refusal, approval_message, reasons};
+use crate::{Bytes, ErrorCode, Refusal, reasons, signature};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +92,7 @@ impl ApprovalKey {
     /// Checks that the key is valid, and that a passkey's origin belongs to its relying party.
     pub fn check(&self) -> Result<(), Refusal> {
         match self {
-            Self::Ed25519 { key } if !approval_message::is_public_key(key) => {
+            Self::Ed25519 { key } if !signature::is_public_key(key) => {
                 ErrorCode::ApprovalKeyInvalid
                     .refuse(reasons::approval_key_not_ed25519(key.to_string()))
             }
@@ -111,7 +111,7 @@ impl ApprovalKey {
     pub fn verify(&self, text: &str, evidence: &VoteEvidence) -> bool {
         match (self, evidence) {
             (Self::Ed25519 { key }, VoteEvidence::Signature { signature }) => {
-                approval_message::verify(key, text, signature)
+                signature::verify(key, text, signature)
             }
             (Self::P256 { key }, VoteEvidence::Signature { signature }) => {
                 verify_p256(key, text, signature)

@@ -5,11 +5,13 @@
 //! minute. Verifiers render the same text from the log, so any change to the wording invalidates
 //! existing signatures.
 
-use super::{LabelResolver, Message, Phrase, ProposalContext, Vote, phrase};
+use super::{LabelResolver, ProposalContext};
 use crate::{
     Head, State, UserId,
+    message::{Message, Phrase, duration, phrase},
     policy::{Quorum, Quorums},
     proposal::{Subject, Votes},
+    vote::Vote,
 };
 
 /// Returns the approval message for `approver`'s vote on a proposal.
@@ -91,19 +93,4 @@ pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
             phrase!("{} after enough have approved; any officer can {} it until then", delay, verb)
         }
     }
-}
-
-/// Formats a duration, such as `1 d 2 h (93600 s)`.
-pub(crate) fn duration(seconds: u64) -> Phrase {
-    if seconds < 60 {
-        return phrase!("{} s", seconds);
-    }
-    let parts = [
-        (seconds / 86_400, "d"),
-        (seconds % 86_400 / 3_600, "h"),
-        (seconds % 3_600 / 60, "min"),
-        (seconds % 60, "s"),
-    ];
-    let words = parts.iter().filter(|(n, _)| *n > 0).map(|(n, unit)| phrase!("{} {}", n, unit));
-    phrase!("{} ({} s)", Phrase::join(" ", words), seconds)
 }

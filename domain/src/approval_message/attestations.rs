@@ -5,13 +5,13 @@
 //! own an address. The signing party and every verifier render the same text, so any change to the
 //! wording invalidates existing signatures.
 
-use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
     attestation::AttestedFact,
     clients::{self, ClientStatus, ClientStatusSet},
     governance::ServiceAccountSignature,
     lists::ListRead,
+    message::{Message, MessageValue as _, Phrase, phrase},
     price::Quote,
     screening::{AddressOwnershipProof, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject},
     subjects::{AccessLogSealed, BackupKeyDestroyed, Command, Erased, ErasureDeferred},

@@ -5,12 +5,13 @@
 //! with each proposal's remaining lines, worded as in its individual approval message.
 
 use super::{
-    LabelResolver, Message, Phrase, ProposalContext,
+    LabelResolver, ProposalContext,
     approval::{auto_approver_note, describe_initiator, time_lock},
-    phrase, quantity,
+    quantity,
 };
 use crate::{
     AssetAmounts, State, UserId,
+    message::{Message, Phrase, phrase},
     proposal::{Opened, Subject},
 };
 

@@ -20,11 +20,7 @@
 //!   has been pruned.
 
 use super::{Call, Function};
-use crate::{
-    Address, Amount, ErrorCode, Intent, Refusal, Spends, State, Tokens, TransferId, WalletId,
-    reasons,
-    transfer::{InternalRequested, Transfer},
-};
+use crate::{Address, Amount, ErrorCode, Intent, Refusal, Tokens, TransferId, WalletId, reasons};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -69,68 +65,5 @@ impl Call {
             Refusal::new(ErrorCode::CallInvalid, reason)
         })?;
         Ok(Self { function, values: BTreeMap::new() })
-    }
-}
-
-impl State {
-    /// Records a newly requested grant or revocation. Ignores other internal transfers.
-    pub(crate) fn track_allowance(&mut self, requested: &InternalRequested) {
-        let InternalRequested { intent, internal } = requested;
-        let Some(call) = internal.allows else { return };
-        if let Some(allowance) = self.allowances.get_mut(&call) {
-            allowance.revocation = Some(intent.transfer);
-        } else if let Ok(call_request) = self.request(call) {
-            let allowance = Allowance {
-                wallet: intent.wallet,
-                token: intent.destination.clone(),
-                spender: call_request.intent.destination.clone(),
-                grant: intent.transfer,
-                grant_nonce: None,
-                revocation: None,
-                is_over: false,
-            };
-            self.allowances.insert(call, allowance);
-        }
-    }
-
-    /// Updates a call's allowance after an event of `id`, which is its grant or its revocation.
-    pub(crate) fn update_allowance(&mut self, call: TransferId, id: TransferId) {
-        let Some(allowance) = self.allowances.get_mut(&call) else { return };
-        let transfer = self.transfers.get(&id).unwrap_or(&Transfer::Unknown);
-        if id == allowance.grant {
-            let active_wallet =
-                self.wallets.get(&allowance.wallet).and_then(|wallet| wallet.active().ok());
-            if let Some(Ok(Spends::AccountNonce(nonce))) =
-                active_wallet.map(|active_wallet| active_wallet.funds.spends(id))
-            {
-                allowance.grant_nonce = Some(nonce);
-            }
-            // A grant that was never signed can't reach the chain, so there is nothing to revoke.
-            allowance.is_over |= transfer.ended_unsigned();
-        } else {
-            // `id` is the revocation. A reorg can undo its confirmation, which resets `is_over`.
-            allowance.is_over = transfer.is_confirmed();
-            allowance.revocation = (transfer.is_open() || transfer.is_confirmed()).then_some(id);
-        }
-        self.prune_allowance(call);
-    }
-
-    /// Prunes an allowance once its call has been pruned and no reorg can restore it.
-    pub(crate) fn prune_allowance(&mut self, call: TransferId) {
-        let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
-            allowance.is_over && allowance.revocation.is_none_or(|id| !self.transfer(id).is_open())
-        });
-        if is_settled && !self.transfers.contains_key(&call) {
-            self.allowances.remove(&call);
-        }
-    }
-
-    /// Returns whether a transfer stops counting toward velocity limits, because it ended before it
-    /// could be signed.
-    ///
-    /// A call with an allowance never does, because its contract could take the tokens without
-    /// being called.
-    pub fn releases_velocity(&self, id: TransferId) -> bool {
-        self.transfer(id).ended_unsigned() && !self.allowances.contains_key(&id)
     }
 }

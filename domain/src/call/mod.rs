@@ -12,8 +12,7 @@ pub use allowance::Allowance;
 pub use function::{Argument, Function, TemplateError, ValueSlot, ValueType};
 
 use crate::{
-    Amount, Asset, ErrorCode, Intent, Network, Reason, Refusal, Tokens, approval_message::Phrase,
-    reasons,
+    Amount, Asset, ErrorCode, Intent, Network, Reason, Refusal, Tokens, message::Phrase, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -9,12 +9,14 @@
 //! conflict with each other. Membership never changes. Members leave only all together, and only
 //! after every signer has *abstained*: promised never to sign the batch's payment.
 
-use super::{DecisionResult, Events, decide_on, execution, freeze, holds, signers};
+use super::{
+    DecisionResult, Events, cancellation, decide_on, execution, freeze, holds, order, signers,
+};
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Reason, Refusal,
-    State, Stream, Timestamp, TransferId, cancellation,
+    State, Stream, Timestamp, TransferId,
     key::KeyScheme,
-    order, reasons,
+    reasons,
     transfer::{
         self, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole, BatchWithdrawal,
         Batched, CanceledOnChain, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,

@@ -5,11 +5,10 @@
 //! can always decline an order anyway. What every reader enforces is that the order takes the same
 //! ID and external ID as an accepted one (`order.rs`), so it can't be both blocked and paid.
 
-use super::{DecisionResult, Events};
+use super::{DecisionResult, Events, order};
 use crate::{
     AccountId, ErrorCode, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
     governance::Role,
-    order,
     proposal::{self, BookTransfer, ProposalEvent},
     reasons,
     transfer::{self, TransferEvent},

@@ -12,9 +12,11 @@ use super::{
 };
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
-    approval_message::{self, ListedProposal, SignedVote, VerifiedVote},
-    proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
+    approval_message::{self, ListedProposal},
+    proposal::{BookTransfer, Opened, Subject},
+    proposal_kinds::{ApprovedProposal, BookedSums},
     reasons,
+    vote::{SignedVote, VerifiedVote, verify_bulk_approval},
 };
 use std::collections::BTreeSet;
 
@@ -88,7 +90,7 @@ pub(super) fn approve(
     now: Timestamp,
 ) -> DecisionResult {
     let text = bulk_approval_message(state, proposals, signed.approver)?;
-    let verified = approval_message::verify_bulk_approval(state, &text, signed)?;
+    let verified = verify_bulk_approval(&state.governance, &text, signed)?;
     let mut booked = BookedSums::default();
     let approve_next = |id: &ProposalId| approve_one(state, *id, &verified, &mut booked, now).ok();
     Ok(proposals.iter().filter_map(approve_next).collect::<Events>())

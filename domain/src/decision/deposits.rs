@@ -12,13 +12,14 @@ use super::{
     accounts::{can_credit, check_admitted, credited_account, open},
     balance_deposits, capacity, decide_on, internal_transfers, issuer_freezes, observers, own_node,
     screening, unsolicited,
-    wallets::{balance_of, path_of},
 };
 use crate::{
     Amount, DepositId, ErrorCode, Network, Refusal, State, Stream, account,
     deposit::{self, Deposit, DepositSeen},
     reasons,
-    wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
+    wallet::{
+        self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo, balance_of, path_of,
+    },
 };
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.

@@ -41,7 +41,7 @@ impl FromIterator<Self> for Events {
 /// Decides a command on one aggregate, and assigns the resulting events to `stream`.
 ///
 /// Nothing is applied, so the aggregate doesn't see other events of the same decision.
-pub(crate) fn decide_on<A: Aggregate>(
+pub(crate) fn decide_on<A: Aggregate<Event: Into<Event>>>(
     stream: Stream,
     aggregate: &A,
     command: A::Command,

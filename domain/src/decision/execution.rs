@@ -9,13 +9,12 @@
 //! *abstention*: a signed promise that it has not signed the payment and never will.
 
 use super::{
-    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, issuer_freezes,
-    overdrafts, proposal, reorg, signers, stuck,
+    DecisionResult, Events, batch, calls, cancellation, freeze, holds, internal_transfers,
+    issuer_freezes, overdrafts, proposal, reorg, signers, stuck,
 };
 use crate::{
-    Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
-    TransferId, approval_message, cancellation,
-    command::Spends,
+    Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, Spends, State, Timestamp,
+    TransferId, approval_message,
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme},
     reasons,

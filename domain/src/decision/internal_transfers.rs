@@ -6,9 +6,7 @@
 //! total cost. The cap comes from the wallet's approved rotation, or else from the network's *gas
 //! station*: the policy's fee account, max fee and daily budget.
 
-use super::{
-    DecisionResult, Events, calls, fan_out, freeze, holds, max_balance, own_node, wallets,
-};
+use super::{DecisionResult, Events, calls, fan_out, freeze, holds, max_balance, own_node};
 use crate::{
     AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
     Intent, Network, ProposalId, Reason, Refusal, State, Timestamp, WalletId,
@@ -23,7 +21,7 @@ use crate::{
     },
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
-        OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
+        OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, balance_of, tokens_in,
     },
 };
 use std::collections::BTreeSet;
@@ -412,7 +410,7 @@ pub(super) fn arrive(
     let transfer_posted =
         post_transfer(state, request, to, from, &with_tokens(request, paid, &tokens))?;
     let wallet = state.active_wallet(to)?;
-    let path = wallets::balance_of(wallet, &request.intent.destination)?;
+    let path = balance_of(wallet, &request.intent.destination)?;
     let funds = if wallet.network.funds().has_utxos() {
         wallet::Command::AddUtxo(Utxo { outpoint, amount: paid, tokens, path })
     } else {
@@ -480,7 +478,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedTransfer) -> DecisionResult
         wallet::Command::RemoveUtxo(outpoint)
     } else {
         let deposit = DepositId::derive(network, outpoint.txid.as_str());
-        let path = wallets::balance_of(state.active_wallet(to)?, &request.intent.destination)?;
+        let path = balance_of(state.active_wallet(to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };

@@ -5,7 +5,7 @@
 //! rests on the server's report alone, because it moves no funds. Unlocking takes a finalized
 //! transfer out of the address, which observers attest, or a quorum (decision 0072).
 
-use super::{DecisionResult, Events, accounts, wallets::path_of};
+use super::{DecisionResult, Events, accounts};
 use crate::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, Intent, Refusal, State,
     Stream, TransferId, WalletId,
@@ -13,7 +13,7 @@ use crate::{
     deposit::DepositSeen,
     reasons,
     transfer::{Transfer, TransferRequest},
-    wallet::{AssetBalance, BalanceFrozen, BalanceUnfrozen, WalletEvent},
+    wallet::{AssetBalance, BalanceFrozen, BalanceUnfrozen, WalletEvent, path_of},
 };
 
 /// One token's balance at one address, with the account in which a freeze locks it.

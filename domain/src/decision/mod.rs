@@ -14,6 +14,7 @@ pub(crate) mod batch;
 mod blocked_orders;
 mod bulk_approval;
 pub(crate) mod calls;
+pub(crate) mod cancellation;
 pub(crate) mod capacity;
 mod ceremony;
 pub(crate) mod clients;
@@ -32,6 +33,7 @@ mod key_change;
 pub(crate) mod labels;
 mod max_balance;
 pub(crate) mod observers;
+mod order;
 pub(crate) mod overdrafts;
 pub(crate) mod own_node;
 mod prices;
@@ -87,17 +89,17 @@ pub use screening::{
 pub use signers::{check_builds, check_trusted};
 pub use subsidy::{SubsidyHeadroom, can_subsidize, needs_cancellation};
 pub(crate) use tiers::check_air_gaps;
-pub(crate) use wallets::{balance_of, check_quorum_order};
+pub(crate) use wallets::check_quorum_order;
 pub use wallets::{default_participants, has_one_address, majority, next_path};
 
 use crate::{
     Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId,
-    approval_message::{SignedVote, Vote},
     freeze::FreezeEvent,
     governance,
     key::{self, KeyRequest},
-    order, reasons, signer,
+    reasons, signer,
     transfer::{self, InternalRequested},
+    vote::{SignedVote, Vote},
     wallet::Created,
 };
 use proposal::NewProposal;
@@ -129,7 +131,7 @@ pub fn decide(
     }
     evidence.check(state, &events)?;
     let events = overdrafts::with_repayments(state, events)?.0;
-    crate::governance::check_protocol_version_is_known(&events)?;
+    crate::recorded::check_protocol_version_is_known(&events)?;
     capacity::check_postings(state, &events)?;
     Ok(events)
 }

@@ -10,14 +10,14 @@
 use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
     ErrorCode, Event, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
-    approval_message::{self, ProposalContext, SignedVote, VerifiedVote, Vote},
+    approval_message::{self, ProposalContext},
     governance::{ActiveGovernance, Role, UserChange},
     policy::Quorums,
-    proposal::{
-        self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
-    },
+    proposal::{self, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes},
+    proposal_kinds::ApprovedProposal,
     reasons,
     transfer::Command,
+    vote::{SignedVote, VerifiedVote, Vote},
 };
 use std::collections::BTreeSet;
 use uuid::Uuid;

@@ -8,13 +8,13 @@
 //! A later price therefore changes nothing, but a stricter policy does.
 
 use super::{
-    DecisionResult, Events, accounts, calls, clients, freeze, holds, own_node,
+    DecisionResult, Events, accounts, calls, cancellation, clients, freeze, holds, own_node,
     proposal::{self, NewProposal},
     screening,
 };
 use crate::{
     ClientId, ErrorCode, Event, Intent, Refusal, State, Stream, Timestamp, TransferId, UserId,
-    WalletId, cancellation,
+    WalletId,
     governance::Role,
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},

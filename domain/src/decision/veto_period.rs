@@ -11,7 +11,8 @@ use super::{
 use crate::{
     ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
     governance::Role,
-    proposal::{self, ApprovedProposal, Opened, Subject, Votes},
+    proposal::{self, Opened, Subject, Votes},
+    proposal_kinds::ApprovedProposal,
     reasons,
 };
 

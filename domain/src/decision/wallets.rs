@@ -11,8 +11,8 @@ use super::{
     DecisionResult, Events, check_builds, check_trusted, labels, own_node, proposal, tiers,
 };
 use crate::{
-    Address, AddressPath, Branch, ErrorCode, KeyId, Network, Refusal, SignatureKind, SignerId,
-    State, Stream, UserId, WalletId,
+    AddressPath, Branch, ErrorCode, KeyId, Network, Refusal, SignatureKind, SignerId, State,
+    Stream, UserId, WalletId,
     governance::Role,
     key::{self, CeremonyPlan, KeyEvent, KeyScheme, Protocol},
     labels::{LabelChanged, LabelTarget},
@@ -264,16 +264,4 @@ fn check_mirrors(
         return Ok(());
     }
     ErrorCode::AddressState.refuse(reasons::mirror_client_mismatch(&derived.address, client))
-}
-
-/// Returns the derivation path of one of the wallet's addresses.
-pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
-    let unknown = || Refusal::new(ErrorCode::AddressState, reasons::address_not_in_wallet(address));
-    Ok(wallet.addresses.get(address).ok_or_else(unknown)?.path)
-}
-
-/// Returns the path whose balance receives deposits to `address`. A Lightning node keeps a single
-/// balance, at the omnibus address.
-pub(crate) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
-    if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

@@ -10,18 +10,15 @@
 //! The rules that involve wallets and accounts are in `decision/deposits.rs`.
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, Position,
-    ProposalId, Refusal, Timestamp, Txid, WalletId, event::events, reasons, text::named_enum,
+    AccountId, Address, AddressPath, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode,
+    Position, ProposalId, Refusal, Timestamp, Txid, WalletId, aggregate::events, reasons,
+    text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-mod balances;
 #[cfg(test)]
 mod tests;
-
-pub(crate) use balances::BalanceIndex;
-pub use balances::BalanceKey;
 
 events! {
     DepositEvent:
@@ -412,4 +409,15 @@ impl Aggregate for Deposit {
         };
         Ok(())
     }
+}
+
+/// Identifies one address's balance of one asset on an account-based network.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct BalanceKey {
+    /// The wallet that owns the address.
+    pub wallet: WalletId,
+    /// The address's derivation path.
+    pub path: AddressPath,
+    /// The asset held.
+    pub asset: Asset,
 }

@@ -9,9 +9,8 @@ use super::check_reason;
 use crate::{
     Bytes, ErrorCode, FreezeId, LogId, Refusal, Timestamp, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
-    approval_message,
     governance::{ActiveGovernance, Role},
-    id, reasons,
+    id, message, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -39,7 +38,7 @@ pub struct Halt {
 pub struct SignedHalt {
     /// What the officer signed.
     pub halt: Halt,
-    /// The 64-byte Ed25519 or P-256 signature of [`approval_message::halt`]. Passkeys can't sign a
+    /// The 64-byte Ed25519 or P-256 signature of [`crate::approval_message::halt`]. Passkeys can't sign a
     /// halt, because they work only on the server's pages.
     pub signature: Bytes,
 }
@@ -58,7 +57,7 @@ pub struct HaltKeys {
 impl Halt {
     /// Derives the ID of the freeze that records this halt in `log`.
     pub fn id(&self, log: LogId) -> FreezeId {
-        FreezeId(id::derived("strongroom/halt/v1", &[&approval_message::halt(log, self)]))
+        FreezeId(id::derived("strongroom/halt/v1", &[&message::halt(log, self)]))
     }
 }
 
@@ -74,13 +73,6 @@ impl SignedHalt {
                 .refuse(reasons::halt_signature_invalid(self.halt.officer));
         }
         check_reason(&self.halt.reason)
-    }
-}
-
-impl FreezeId {
-    /// Whether this ID belongs to an emergency halt. Other freezes can't have a derived ID.
-    pub const fn is_halt(self) -> bool {
-        id::is_derived(self.0)
     }
 }
 
@@ -114,12 +106,12 @@ impl HaltKeys {
     /// [`ErrorCode::ApprovalSignature`] unless a key of that security officer signed it for this
     /// log, and [`ErrorCode::ReasonMissing`] if its reason is empty or too long.
     pub fn verify(&self, signed: &SignedHalt) -> Result<FreezeId, Refusal> {
-        self.verify_message(signed, approval_message::halt)
+        self.verify_message(signed, message::halt)
     }
 
     /// Like [`Self::verify`], for a drill. Its signature is never valid for a halt.
     pub fn verify_drill(&self, signed: &SignedHalt) -> Result<FreezeId, Refusal> {
-        self.verify_message(signed, approval_message::halt_drill)
+        self.verify_message(signed, message::halt_drill)
     }
 
     fn verify_message(

@@ -15,7 +15,7 @@ pub use halt::{Halt, HaltKeys, MAX_HALTS_PER_OFFICER, SignedHalt};
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
-    Reason, Refusal, Timestamp, UserId, WalletId, event::events, reasons,
+    Reason, Refusal, Timestamp, UserId, WalletId, aggregate::events, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@
 use super::{
     GenesisSignature, GovernanceConfig, Rollback, RollbackSignature, SignerChange, UserChange,
 };
-use crate::{ProposalId, SuspensionId, UserId, event::events, policy::Policy};
+use crate::{ProposalId, SuspensionId, UserId, aggregate::events, policy::Policy};
 
 events! {
     GovernanceEvent:

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
     approval_key::VoteEvidence,
-    approval_message,
+    message,
     policy::{AllowlistDates, Label, Policy},
     reasons,
 };
@@ -26,7 +26,7 @@ pub struct GenesisSignature {
     pub user: UserId,
     /// The public key of the approval key that they used.
     pub key: Bytes,
-    /// The signature of [`approval_message::genesis`].
+    /// The signature of [`crate::approval_message::genesis`].
     pub signature: Bytes,
 }
 
@@ -103,7 +103,7 @@ impl Initialized {
     /// Checks that every approver except auto-approvers signed the configuration with one of their
     /// approval keys.
     pub(crate) fn check_signatures(&self) -> Result<(), Refusal> {
-        let text = approval_message::genesis(&self.governance);
+        let text = message::genesis(&self.governance);
         let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
         for user in self.governance.users.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {

@@ -22,19 +22,19 @@ mod suspension;
 mod user;
 mod witnessing;
 
+pub use crate::role::Role;
 pub use change::UserChange;
 pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
 pub use origins::SignaturePurpose;
-pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
 pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub use signers::{Enrollment, SignerChange, SignerConnectivity};
 pub use suspension::{Suspension, Suspensions};
-pub use user::{Role, User};
+pub use user::User;
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
 };

@@ -5,8 +5,8 @@
 //! protocol version. Version 1 may still change in place until release 1.0; after that, release N.0
 //! introduces version N. See `docs/internals/protocol-versions.md`.
 
-use super::{ActiveGovernance, GovernanceEvent, UserChange};
-use crate::{ErrorCode, Event, Refusal, Stream, reasons};
+use super::ActiveGovernance;
+use crate::{ErrorCode, Refusal, reasons};
 
 /// The newest protocol version that this build supports, and the one that new logs start with. All
 /// earlier versions are supported too.
@@ -21,34 +21,6 @@ impl From<UnknownProtocolVersion> for Refusal {
     fn from(error: UnknownProtocolVersion) -> Self {
         let reason = reasons::protocol_version_unsupported(error.0, NEWEST_PROTOCOL_VERSION);
         Self::new(ErrorCode::ProtocolVersion, reason)
-    }
-}
-
-/// Fails if `events` activate a protocol version that this build does not support.
-///
-/// Merely proposing such a version passes, so that operators can downgrade to an older build until
-/// the quorum has approved it.
-pub(crate) fn check_protocol_version_is_known(
-    events: &[(Stream, Event)],
-) -> Result<(), UnknownProtocolVersion> {
-    match events.iter().filter_map(|(_, event)| protocol_version_begun_by(event)).max() {
-        Some(protocol_version) if protocol_version > NEWEST_PROTOCOL_VERSION => {
-            Err(UnknownProtocolVersion(protocol_version))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Returns the protocol version that `event` activates, if any.
-fn protocol_version_begun_by(event: &Event) -> Option<u32> {
-    if let Event::Governance(GovernanceEvent::Initialized(initialized)) = event {
-        Some(initialized.governance.protocol_version)
-    } else if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = event
-        && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
-    {
-        Some(protocol_version)
-    } else {
-        None
     }
 }
 

@@ -12,9 +12,8 @@ use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
     Bytes, ErrorCode, FreezeId, Head, LogId, Reason, Refusal, UserId,
     approval_key::VoteEvidence,
-    approval_message,
     freeze::{self, FreezeScope},
-    id, reasons,
+    id, message, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -42,7 +41,7 @@ pub struct RollbackSignature {
     pub user: UserId,
     /// The public key of the approval key that they used.
     pub key: Bytes,
-    /// The signature of [`approval_message::rollback`] for this user.
+    /// The signature of [`crate::approval_message::rollback`] for this user.
     pub signature: Bytes,
 }
 
@@ -111,7 +110,7 @@ impl LogRolledBack {
                     signature.user,
                 ));
             };
-            let text = approval_message::rollback(&self.rollback, signature.user);
+            let text = message::rollback(&self.rollback, signature.user);
             let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
                 return ErrorCode::ApprovalSignature

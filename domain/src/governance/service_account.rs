@@ -5,9 +5,7 @@
 //! with a [`ServiceAccountSignature`].
 
 use super::{ActiveGovernance, Role, invalid};
-use crate::{
-    Bytes, ErrorCode, Refusal, Timestamp, UserId, approval_message, policy::Label, reasons,
-};
+use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, reasons, signature};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -73,7 +71,7 @@ impl ActiveGovernance {
                 .refuse(reasons::not_a_compliance_server(signed.service_account));
         };
         self.suspensions.check(service_account.id)?;
-        if approval_message::verify(&service_account.key, text, &signed.signature) {
+        if signature::verify(&service_account.key, text, &signed.signature) {
             return Ok(());
         }
         ErrorCode::ScreeningInvalid.refuse(reasons::compliance_signature_invalid())
@@ -99,7 +97,7 @@ impl ServiceAccount {
         if self.roles.contains(&Role::Relay) && self.roles.iter().any(can_act) {
             return ErrorCode::RoleSeparation.refuse(reasons::relay_role_conflict(id));
         }
-        if !approval_message::is_public_key(&self.key) {
+        if !signature::is_public_key(&self.key) {
             return invalid(reasons::service_account_key_invalid(id, &self.key.to_string()));
         }
         if let Some(scope) = self.scopes.iter().find(|scope| !scope.is_id()) {

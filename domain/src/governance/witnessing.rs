@@ -9,7 +9,7 @@
 //! configuration. The number required depends on the key.
 
 use super::{ActiveGovernance, Enrollment, invalid, origin};
-use crate::{Bytes, Refusal, State, approval_message, policy::TimeSpan, reasons, text::named_enum};
+use crate::{Bytes, Refusal, policy::TimeSpan, reasons, signature, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
@@ -217,7 +217,7 @@ impl ActiveGovernance {
             self.signer_keys().chain([&self.log_key]).chain(self.witnessing.ed25519());
         let mut seen = BTreeSet::new();
         for key in ed25519_keys {
-            if !approval_message::is_public_key(key) || !seen.insert(key) {
+            if !signature::is_public_key(key) || !seen.insert(key) {
                 return invalid(reasons::ed25519_key_invalid_or_reused(&key.to_string()));
             }
         }
@@ -227,26 +227,6 @@ impl ActiveGovernance {
             return invalid(reasons::log_is_own_witness());
         }
         Ok(())
-    }
-}
-
-impl State {
-    /// Returns how many cosignatures a mirror requires before it publishes an entry.
-    ///
-    /// Its checkpoint must share [`Self::overlap`] witnesses with any on which signers would use a
-    /// wallet's key. Showing a mirror one history and paying on another is then as hard as paying
-    /// on two.
-    pub fn mirror_cosignatures(&self) -> Result<usize, Refusal> {
-        let governance = self.governance.in_force()?;
-        let keys = self
-            .keys
-            .iter()
-            .filter(|(_, key)| key.existing().is_ok_and(|key| !key.wallets.is_empty()));
-        let overlap = keys.map(|(id, _)| self.overlap(*id)).max().unwrap_or(1);
-        let witnesses = governance.witnesses();
-        let spare = witnesses.saturating_sub(governance.cosignatures(overlap));
-        let needed = spare.saturating_add(overlap.into()).min(witnesses);
-        Ok(needed.max(governance.receipt_cosignatures()))
     }
 }
 

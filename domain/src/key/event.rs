@@ -6,7 +6,7 @@
 
 use super::{Protocol, Waivers};
 use crate::{
-    Bytes, KeyId, ProposalId, Reason, SignerId, Timestamp, UserId, WalletId, event::events,
+    Bytes, KeyId, ProposalId, Reason, SignerId, Timestamp, UserId, WalletId, aggregate::events,
     policy::Label,
 };
 use serde::{Deserialize, Serialize};

@@ -25,6 +25,7 @@ mod span;
 mod tests;
 mod tighten;
 
+pub use crate::amount::{CENTS, format_amount};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,
@@ -37,7 +38,7 @@ pub use lint::{
     FindingKind, LintFinding, LintedWallet, lint, lint_observers, lint_wallets, unobserved_networks,
 };
 pub use offline_sessions::OfflineSessionLimits;
-pub use quantity::{CENTS, QuantityError, decimal_places, format_amount, parse_amount};
+pub use quantity::{QuantityError, decimal_places, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;

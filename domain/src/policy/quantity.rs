@@ -6,7 +6,10 @@
 //! places is rejected.
 
 use super::{Label, Policy, VelocityLimit};
-use crate::{Amount, Asset, Tokens};
+use crate::{
+    Amount, Asset, Tokens,
+    amount::{CENTS, format_amount},
+};
 
 /// An error in a quantity or another rule parameter of a policy file.
 #[expect(missing_docs, reason = "each variant documents its fields")]
@@ -49,9 +52,6 @@ impl QuantityError {
         Self::Unexpected { text: text.to_owned(), expected }
     }
 }
-
-/// The number of decimal places of the reference currency.
-pub const CENTS: u8 = 2;
 
 impl VelocityLimit {
     /// Parses an asset amount, a value in the policy's reference currency, or a number of
@@ -147,15 +147,6 @@ pub fn parse_amount(text: &str, places: u8) -> Result<Amount, QuantityError> {
     let units: u128 =
         format!("{whole}{fraction}{:0<missing$}", "").parse().map_err(|_| refuse())?;
     Ok(Amount::new(units))
-}
-
-/// Formats an amount as a decimal number without trailing zeros. The inverse of [`parse_amount`].
-pub fn format_amount(amount: Amount, places: u8) -> String {
-    let text = amount.with_decimals(places);
-    if !text.contains('.') {
-        return text;
-    }
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! forge one.
 
 use crate::{
-    Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, event::events,
+    Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, aggregate::events,
     policy::Label, reasons,
 };
 use serde::{Deserialize, Serialize};

@@ -6,8 +6,8 @@
 
 use super::{BookTransfer, Subject};
 use crate::{
-    Bytes, Command, ErrorCode, Reason, Timestamp, UserId, approval_key::VoteEvidence,
-    event::events, policy::Quorums,
+    Bytes, ErrorCode, Reason, Timestamp, UserId, aggregate::events, approval_key::VoteEvidence,
+    policy::Quorums,
 };
 use std::collections::BTreeSet;
 
@@ -120,16 +120,5 @@ impl Opened {
     pub const fn has_veto_period(&self) -> bool {
         matches!(self.subject, Subject::PolicyChange(_))
             || (self.delay_s > 0 && !matches!(self.subject, Subject::Transfer(_)))
-    }
-}
-
-impl Approved {
-    /// Returns the evidence for this approval, which a bulk approval stores in its command.
-    /// `command` must come from the same log entry as the event.
-    pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a VoteEvidence> {
-        if let Command::BulkApprove { evidence, .. } = command {
-            return Some(evidence);
-        }
-        self.evidence.as_ref()
     }
 }

@@ -5,20 +5,21 @@
 //! permanently, so an approval can never be replayed.
 //!
 //! This module implements voting and the lifecycle. The actions themselves are the variants of
-//! [`Subject`], implemented in `kinds/`.
+//! [`Subject`], implemented in `rules/proposal_kinds/`.
 
+mod actions;
 mod event;
-mod kinds;
+mod subject;
 
+pub use actions::*;
 pub use event::*;
-pub(crate) use kinds::ApprovedProposal;
-pub use kinds::*;
+pub use subject::{ProposalKind, Subject};
 
 use crate::{
     Aggregate, Corrupt, ErrorCode, Reason, Refusal, Timestamp, UserId,
-    approval_message::{SignedVote, VerifiedVote, Vote},
     policy::Quorums,
     reasons,
+    vote::{SignedVote, VerifiedVote, Vote},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,12 +8,13 @@ use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
-    approval_message::{self, ProposalContext, SignedVote},
+    approval_message::{self, ProposalContext},
     governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
     reasons,
     tests::scenario::given,
+    vote::SignedVote,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
 use uuid::Uuid;

@@ -24,7 +24,7 @@ mod tests;
 pub(crate) mod wire;
 
 pub use param::{AssetAmount, FiatAmount, IntoReasonParam, ReasonParam, sanitize_text};
-pub use render::ReasonRenderer;
+pub use render::{LabelLookup, ReasonRenderer, RenderContext};
 
 use crate::{TextError, reasons};
 use serde::{Deserialize, Serialize};

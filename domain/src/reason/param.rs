@@ -7,7 +7,7 @@ use crate::{
     SubjectId, SuspensionId, Timestamp, TokenId, TransferId, Txid, UserId, WalletId,
     governance::Role,
     labels::LabelTarget,
-    policy::{EffectKind, Label, TimeSpan, is_hidden},
+    policy::{Label, TimeSpan, is_hidden},
     screening::ScreeningCheck,
     wallet::OutPoint,
 };
@@ -166,7 +166,7 @@ params! {
     Reason => |reason| ReasonParam::Reason(reason);
     Role => |role| role.name().into_param();
     String => |text| ReasonParam::Text(text);
-    &str, Address, Asset, BlockHash, Date, DepositId, Digest, DiscrepancyId, EffectKind, ErrorCode,
+    &str, Address, Asset, BlockHash, Date, DepositId, Digest, DiscrepancyId, ErrorCode,
     FreezeId, KeyId, Label, LogId, Network, OutPoint, ProposalId, ScreeningCheck, ScreeningId,
     SubjectId, SuspensionId, TokenId, TransferId, Txid => |value| ReasonParam::Text(value.to_string());
 }

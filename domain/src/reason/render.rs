@@ -2,15 +2,29 @@
 
 use super::{AssetAmount, FiatAmount, Reason, ReasonParam};
 use crate::{
-    State, Tokens, UserId,
-    approval_message::Phrase,
-    labels::{LabelTarget, Labels},
+    Tokens, UserId,
+    escape::untrusted,
+    labels::LabelTarget,
     policy::{CENTS, Label, format_amount},
 };
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 static NO_TOKENS: Tokens = Tokens(BTreeMap::new());
+
+/// The labels that a [`ReasonRenderer`] shows in place of IDs.
+pub trait LabelLookup: fmt::Debug + Sync {
+    /// Returns the entity's current label, if it has one.
+    fn label(&self, entity: LabelTarget) -> Option<&Label>;
+}
+
+/// What a [`ReasonRenderer`] reads from the ledger's state.
+pub trait RenderContext {
+    /// Returns the tokens that the policy admits, or `None` before the log is initialized.
+    fn admitted_tokens(&self) -> Option<&Tokens>;
+    /// Returns the labels of all entities.
+    fn labels(&self) -> &dyn LabelLookup;
+}
 
 /// Renders reasons in human units, and with names instead of IDs.
 ///
@@ -19,15 +33,14 @@ static NO_TOKENS: Tokens = Tokens(BTreeMap::new());
 #[derive(Clone, Copy, Default, Debug)]
 pub struct ReasonRenderer<'a> {
     tokens: Option<&'a Tokens>,
-    labels: Option<&'a Labels>,
+    labels: Option<&'a dyn LabelLookup>,
     user_names: Option<&'a BTreeMap<UserId, Label>>,
 }
 
 impl<'a> ReasonRenderer<'a> {
     /// Creates a renderer that uses the state's token decimals and labels.
-    pub fn new(state: &'a State) -> Self {
-        let tokens = state.policy().ok().map(|policy| &policy.tokens);
-        Self { tokens, labels: Some(&state.labels), user_names: None }
+    pub fn new(state: &'a impl RenderContext) -> Self {
+        Self { tokens: state.admitted_tokens(), labels: Some(state.labels()), user_names: None }
     }
 
     /// Uses these token decimals, such as those of a draft policy.
@@ -38,7 +51,7 @@ impl<'a> ReasonRenderer<'a> {
 
     /// Uses only these labels, such as those that a caller is authorized to read.
     #[must_use]
-    pub const fn with_labels(self, labels: &'a Labels) -> Self {
+    pub const fn with_labels(self, labels: &'a dyn LabelLookup) -> Self {
         Self { labels: Some(labels), ..self }
     }
 
@@ -136,7 +149,6 @@ impl<'a> ReasonRenderer<'a> {
     }
 
     fn param(&self, param: &ReasonParam) -> String {
-        let untrusted = |text: &str| Phrase::untrusted(text).to_string();
         match param {
             ReasonParam::Number(number) => number.to_string(),
             ReasonParam::Amount(amount) => self.amount(*amount),
@@ -171,10 +183,10 @@ impl<'a> ReasonRenderer<'a> {
     /// the ID follows them.
     fn entity(&self, entity: LabelTarget) -> String {
         let id = entity.id();
-        let Some(label) = self.labels.and_then(|labels| labels.get(entity)) else { return id };
-        let label = Phrase::untrusted(label.as_str());
+        let Some(label) = self.labels.and_then(|labels| labels.label(entity)) else { return id };
+        let label = untrusted(label.as_str());
         if entity.needs_quorum_to_edit() {
-            return label.to_string();
+            return label;
         }
         format!("{label} (…{})", id.get(id.len().saturating_sub(8)..).unwrap_or_default())
     }

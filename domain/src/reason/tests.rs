@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::{
-    Aggregate as _, Amount, ErrorCode, Network, Refusal, State, Token, Tokens, UserId, WalletId,
-    labels::{LabelChanged, LabelTarget},
+    Amount, ErrorCode, Network, Refusal,
     policy::{Label, TimeSpan},
 };
+use sample::{limit, value, wrapped};
 use serde_json::json;
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -20,7 +20,6 @@ mod sample {
         value(value: impl IntoReasonParam) = "{value}";
     }
 }
-use sample::{limit, value, wrapped};
 
 fn daily_limit() -> Reason {
     limit(Network::LITECOIN.native_asset().amount(Amount::new(652_000_000)), TimeSpan(86_400))
@@ -63,42 +62,6 @@ fn a_message_has_human_units_and_ends_with_the_next_step_of_its_cause() {
     }
     let fiat = FiatAmount { minor_units: Amount::new(10_050), currency: label("usd") };
     assert_eq!(value(fiat).to_string(), "100.50 USD");
-}
-
-#[test]
-fn the_renderer_uses_labels_names_and_token_decimals() {
-    let (wallet, user) = (WalletId(Uuid::from_u128(1)), UserId(Uuid::from_u128(2)));
-    let time = "2026-11-22T12:00:00.000000Z".parse().unwrap();
-    let mut state = State::default();
-    let labeled = LabelTarget::Wallet(wallet);
-    let changed = LabelChanged { labeled, label: label("Hot LTC"), proposal: None };
-    state.labels.evolve(&changed.into(), time).unwrap();
-    let usdc = "polygon/usdc".parse().unwrap();
-    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
-    let token = Token { id, decimals: 6, min_sweep: Amount::ZERO, closed: false };
-    let (tokens, names) = (Tokens([(usdc, token)].into()), [(user, label("alice"))].into());
-    let renderer = ReasonRenderer::new(&state).with_tokens(&tokens).with_user_names(&names);
-
-    let amount = usdc.amount(Amount::new(1_500_000)).into_param();
-    let reason = value(vec![wallet.into_param(), user.into_param(), amount, time.into_param()]);
-    assert_eq!(renderer.message(&reason), r#""Hot LTC", alice, 1.5 USDC, 2026-11-22 12:00:00 UTC"#);
-    let amount = json!({ "asset": usdc, "amount": "1500000", "amount_decimal": "1.500000" });
-    assert_eq!(renderer.json_params(&reason)["value"], json!([wallet, user, amount, time]));
-}
-
-#[test]
-fn clients_with_the_same_label_can_be_told_apart() {
-    let mut state = State::default();
-    let clients = [1, 2].map(|n| LabelTarget::Client(crate::ClientId(Uuid::from_u128(n))));
-    for labeled in clients {
-        let changed = LabelChanged { labeled, label: label("Aurora"), proposal: None };
-        state
-            .labels
-            .evolve(&changed.into(), "2026-11-22T12:00:00.000000Z".parse().unwrap())
-            .unwrap();
-    }
-    let message = ReasonRenderer::new(&state).message(&value(clients.to_vec()));
-    assert_eq!(message, "Aurora (…00000001), Aurora (…00000002)");
 }
 
 #[test]

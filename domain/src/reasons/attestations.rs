@@ -1,9 +1,6 @@
 //! Reasons that concern observers' attestations, price quotes and proofs of reserves.
 
-use crate::{
-    DepositId, Timestamp, TransferId, UserId, WalletId, attestation::AttestedFact,
-    policy::Label,
-};
+use crate::{DepositId, Timestamp, TransferId, UserId, WalletId, policy::Label, reason::IntoReasonParam};
 
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =
@@ -22,13 +19,13 @@ crate::define_reasons! {
         "a reorg removed the block of transfer {transfer}";
     deposit_disputed() =
         "the server has reported that a reorg removed the deposit's block";
-    attestations_missing(fact: AttestedFact, missing: usize) =
+    attestations_missing(fact: impl IntoReasonParam, missing: usize) =
         "too few observers have attested that {fact} ({missing} more required)";
     observer_role_required(user: UserId) =
         "{user} is not a service account with the observer role";
     attestation_too_large(limit: usize) =
         "an attestation can contain at most {limit} facts";
-    attested_fact_not_in_log(fact: AttestedFact) =
+    attested_fact_not_in_log(fact: impl IntoReasonParam) =
         "the log doesn't record that {fact}",
         next "Omit this fact from the attestation";
     attestation_signature_invalid() =

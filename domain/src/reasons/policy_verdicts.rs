@@ -3,15 +3,10 @@
 //! Passing verdicts are stored with every withdrawal, so they omit what the request itself records.
 //! A [`ReasonParam`] is a quantity in the rule's own unit: an amount, a fiat value or a count.
 
-use crate::{
-    Address, Asset, ClientId, Network, Reason, Timestamp, UserId, WalletId,
-    policy::{EffectKind, Label, LimitPer, Requirement, TimeSpan},
-    reason::{AssetAmount, ReasonParam},
-    screening::ScreeningCheck,
-};
+use crate::{Address, Asset, ClientId, Network, Reason, Timestamp, UserId, WalletId, policy::{Label, TimeSpan}, reason::{AssetAmount, ReasonParam, IntoReasonParam}, screening::ScreeningCheck};
 
 crate::define_reasons! {
-    denied_by_rule(rule: &Label, kind: EffectKind, cause: Reason) =
+    denied_by_rule(rule: &Label, kind: impl IntoReasonParam, cause: Reason) =
         "transfer denied by the {kind} rule \"{rule}\": {cause}";
     refills_own_wallet(wallet: WalletId) =
         "it refills our own wallet {wallet}";
@@ -88,7 +83,7 @@ crate::define_reasons! {
         next "Request a lower max fee";
     approvals_from_group(approvals: usize, group: &Label) =
         "{approvals} of {group}";
-    requires_approvals(approvals: &[Requirement]) =
+    requires_approvals(approvals: &[impl IntoReasonParam + Clone]) =
         "it requires approval by {approvals}";
     maker_checker_enforced() =
         "the initiator can never approve their own request";
@@ -113,7 +108,7 @@ crate::define_reasons! {
         "it must clear the {check} screening check before approval";
     requires_delay(delay: TimeSpan) =
         "it is time-locked for {delay} after approval";
-    within_tier(up_to: ReasonParam, approvals: &[Requirement], delay: TimeSpan) =
+    within_tier(up_to: ReasonParam, approvals: &[impl IntoReasonParam + Clone], delay: TimeSpan) =
         "it is in the tier up to {up_to} (approvals: {approvals}; time lock: {delay})";
     above_highest_tier(amount: ReasonParam, limit: ReasonParam) =
         "{amount} exceeds the highest approval tier, which ends at {limit}",
@@ -127,7 +122,7 @@ crate::define_reasons! {
     within_velocity_limit(total: ReasonParam, window: TimeSpan, limit: ReasonParam) =
         "it brings the transfers of the last {window} to {total}, within the limit of {limit}";
     velocity_limit_exceeded(
-        per: LimitPer,
+        per: impl IntoReasonParam,
         total: ReasonParam,
         window: TimeSpan,
         limit: ReasonParam,

@@ -13,9 +13,9 @@
 use crate::{
     Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, Position, Refusal,
     Timestamp, UserId, WalletId,
+    aggregate::events,
     attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy},
     deposit::{BlockRef, check_name},
-    event::events,
     freeze::check_reason,
     policy::Label,
     reasons,

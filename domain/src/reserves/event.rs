@@ -4,7 +4,8 @@
 //! balances are counted, wallet keys sign, and finally a user seals or aborts it.
 
 use crate::{
-    Amount, Asset, Digest, Network, ProposalId, UserId, WalletId, deposit::BlockRef, event::events,
+    Amount, Asset, Digest, Network, ProposalId, UserId, WalletId, aggregate::events,
+    deposit::BlockRef,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -16,13 +16,11 @@
 //! Transfers continue meanwhile, so the epoch records the opening balance of each account that
 //! changes.
 
-mod claims;
 mod event;
-mod history;
+mod sum;
 
-pub use claims::Claims;
+pub use crate::state::{claims::Claims, epoch_claims::EpochClaims};
 pub use event::*;
-pub use history::EpochClaims;
 
 use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
@@ -34,10 +32,10 @@ use crate::{
     reasons,
     wallet::Wallet,
 };
-use claims::{Sum, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_eventlog::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
+use sum::Sum;
 
 /// The aggregate for proofs of reserves: the open epoch, earlier results and the running
 /// liabilities.
@@ -532,5 +530,14 @@ impl Aggregate for Reserves {
             _ => return Err(corrupt()),
         }
         Ok(())
+    }
+}
+
+/// Returns an asset's name and decimals as they appear in clients' proof files. A token's name
+/// includes its contract, because clients don't have the policy that defines it.
+pub(crate) fn describe(tokens: &Tokens, asset: Asset) -> (String, u8) {
+    match tokens.get(asset) {
+        Some(token) => (format!("{asset} {}", token.id), token.decimals),
+        None => (asset.to_string(), asset.network().decimals()),
     }
 }

@@ -9,7 +9,7 @@
 use crate::{
     Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Reason, Refusal, SignerId, Timestamp,
     UserId,
-    event::events,
+    aggregate::events,
     freeze::check_reason,
     policy::Label,
     protocol::{SignerRequest, SignerResponse},

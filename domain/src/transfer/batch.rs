@@ -6,7 +6,7 @@
 //! bytes. The batching rules are in `decision/batch.rs`.
 
 use super::{BatchFormed, Transfer, TransferKind, TransferRequest};
-use crate::{AccountId, Address, Amount, Refusal, TransferId, reasons};
+use crate::{AccountId, Address, Amount, TransferId};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of members in a batch, chosen to keep its log entries below 200 kB.
@@ -76,14 +76,6 @@ impl Transfer {
     /// Returns whether this is a batch that has at least one attempt and is not yet closed.
     pub(crate) fn is_batch(&self) -> bool {
         self.watched().is_some_and(|attempts| attempts.request.is_batch())
-    }
-}
-
-impl Refusal {
-    /// Wraps the reason in one that names the member that caused the whole batch to be refused.
-    #[must_use]
-    pub fn for_member(self, member: TransferId) -> Self {
-        Self::new(self.code, reasons::batch_member_refused(member, self.reason))
     }
 }
 

@@ -7,7 +7,7 @@
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
     AccountId, Amount, Bytes, ClientId, Digest, ErrorCode, Intent, KeyId, ProposalId, Reason,
-    SignerId, Timestamp, TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events,
+    SignerId, Timestamp, TransferId, Txid, UserId, WalletId, aggregate::events, deposit::BlockRef,
     policy::PolicyDecision, wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,8 @@
 //! values shown to approvers. They are advisory: no withdrawal is refused because of them.
 
 use crate::{
-    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy,
-    proposal::TransferAnomaly, state::packed,
+    Address, Amount, Asset, Digest, Intent, Network, Timestamp, packed::packed, policy::Policy,
+    proposal::TransferAnomaly,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 //! A wallet can have a million addresses, so no lookup may scan them all.
 
 use super::DerivedAddress;
-use crate::{Address, AddressPath, Branch, state::packed};
+use crate::{Address, AddressPath, Branch, packed::packed};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
 

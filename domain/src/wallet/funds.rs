@@ -8,14 +8,14 @@
 use super::{
     balance::{Balance, Reservation},
     event::{
-        BalanceReleased, BalanceSpent, OutPoint, ReservationRestored, Utxo, UtxoAdded, UtxoRemoved,
+        BalanceReleased, BalanceSpent, ReservationRestored, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
     },
     free_utxos::FreeUtxos,
 };
 use crate::{
-    Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
-    aggregate::EventMismatch, reasons, transfer::TransferRequest,
+    Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, TransferId, Txid,
+    aggregate::EventMismatch, outpoint::OutPoint, reasons, transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -451,4 +451,16 @@ impl UtxoSet {
             | E::AccountNoncesSkipped(_) => Err(EventMismatch),
         }
     }
+}
+
+/// The wallet funds that are reserved for a transfer, so that no other transfer uses them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Spends {
+    /// These UTXOs, on UTXO networks.
+    Utxos(Vec<OutPoint>),
+    /// Part of the balance, and this account nonce (Ethereum family and Starknet).
+    AccountNonce(u64),
+    /// Part of the balance, on networks with neither UTXOs nor account nonces.
+    Balance,
 }

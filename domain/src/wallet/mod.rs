@@ -12,12 +12,13 @@ mod free_utxos;
 mod funds;
 mod tier;
 
+pub use crate::outpoint::OutPoint;
 pub use addresses::Addresses;
 pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
 pub use free_utxos::FreeUtxos;
 pub(crate) use funds::tokens_in;
-pub use funds::{ConflictKey, Funds, SpentFunds, UtxoSet};
+pub use funds::{ConflictKey, Funds, Spends, SpentFunds, UtxoSet};
 pub use tier::{ParticipantCounts, Tier};
 
 use crate::{
@@ -376,4 +377,16 @@ impl Aggregate for Wallet {
             (None, _) => Err(corrupt()),
         }
     }
+}
+
+/// Returns the derivation path of one of the wallet's addresses.
+pub(crate) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
+    let unknown = || Refusal::new(ErrorCode::AddressState, reasons::address_not_in_wallet(address));
+    Ok(wallet.addresses.get(address).ok_or_else(unknown)?.path)
+}
+
+/// Returns the path whose balance receives deposits to `address`. A Lightning node keeps a single
+/// balance, at the omnibus address.
+pub(crate) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
+    if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

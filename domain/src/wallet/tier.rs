@@ -9,10 +9,7 @@
 //! accepted checkpoints must share, and hence how many must be malicious to fork the log.
 
 use crate::{
-    ErrorCode, KeyId, Refusal, SignerId, State,
-    governance::ActiveGovernance,
-    key::{ActiveKey, Ceremony, Key, KeyRequest},
-    reasons,
+    ErrorCode, Refusal, SignerId, governance::ActiveGovernance, key::ActiveKey, reasons,
     text::named_enum,
 };
 use std::collections::BTreeSet;
@@ -129,30 +126,6 @@ impl ActiveKey {
     pub(crate) fn all_signers(&self) -> BTreeSet<SignerId> {
         let next = self.change.iter().flat_map(|change| change.participants.values());
         self.participants.values().chain(next).copied().collect()
-    }
-}
-
-impl State {
-    /// Returns how many witnesses any two checkpoints must share before signers use this key.
-    ///
-    /// [`ActiveGovernance::cosignatures`] converts this to a number of cosignatures. For an unknown
-    /// or failed key the result is `u16::MAX`, which no checkpoint satisfies.
-    pub fn overlap(&self, key: KeyId) -> u16 {
-        let Ok(governance) = self.governance.in_force() else { return u16::MAX };
-        let (needed, signers, blind) = match self.key(key) {
-            Key::Requested(KeyRequest { plan, cosigners, .. })
-            | Key::Ceremony(Ceremony { plan, cosigners, .. }) => {
-                (plan.threshold, plan.participants.iter().copied().collect(), cosigners)
-            }
-            Key::Active(active) | Key::Quarantined(active) => {
-                (active.plan.threshold, active.all_signers(), &active.cosigners)
-            }
-            Key::Unknown | Key::Failed => return u16::MAX,
-        };
-        // The overlap doesn't depend on which signers are hot.
-        let participants =
-            ParticipantCounts::new(governance, needed, blind.len(), &signers, &BTreeSet::new());
-        u16::try_from(participants.overlap(governance.witnesses())).unwrap_or(u16::MAX)
     }
 }
 

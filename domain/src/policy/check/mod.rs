@@ -12,7 +12,7 @@ use super::{
     Requirement, Scope, Threshold, TimeSpan,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Reason, Refusal, State, approval_message, reasons};
+use crate::{Asset, ErrorCode, Network, Reason, Refusal, reasons, signature};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -185,16 +185,6 @@ impl Policy {
         invalid(reasons::confirmations_not_configured(network))
     }
 
-    /// Checks that the policy admits the network of every wallet. A network without wallets can be
-    /// removed, so that a mistyped name doesn't occupy its chain ID forever.
-    pub(crate) fn check_keeps_networks(&self, state: &State) -> Result<(), Refusal> {
-        let mut in_use = state.wallets.keys().filter_map(|wallet| state.network_of(*wallet));
-        match in_use.find(|network| !self.confirmations.contains_key(network)) {
-            None => Ok(()),
-            Some(network) => invalid(reasons::network_has_wallets(network)),
-        }
-    }
-
     /// Validates everything except the rules.
     fn check_settings(&self) -> Result<(), Refusal> {
         self.check_allowlist()?;
@@ -240,7 +230,7 @@ impl Policy {
             if !currency.is_id() {
                 return invalid(reasons::price_currency_invalid(currency));
             }
-            if !approval_message::is_public_key(key) {
+            if !signature::is_public_key(key) {
                 return invalid(reasons::price_source_key_invalid(&key.to_string()));
             }
             duration_in("prices.max_age", *max_age_s, 1..=MAX_PRICE_S)?;
@@ -275,21 +265,6 @@ impl Policy {
             }
             if token.min_sweep.is_zero() {
                 return invalid(reasons::zero_min_sweep(*asset));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that every token in use keeps its contract and decimals. An unused one can be removed,
-    /// or have its decimals corrected.
-    pub(crate) fn check_keeps_tokens(&self, state: &State) -> Result<(), Refusal> {
-        for (asset, was) in &state.policy()?.tokens.0 {
-            if !self.tokens.has_definition(*asset, was) && state.uses_token(*asset) {
-                return invalid(reasons::token_redefined(*asset, &was.id, was.decimals));
-            }
-            // A deposit scan that is under way would credit the old contract's tokens as the new one's.
-            if self.tokens.0.get(asset).is_some_and(|now| now.id != was.id) {
-                return invalid(reasons::token_contract_replaced(*asset));
             }
         }
         Ok(())

@@ -6,8 +6,11 @@
 
 use super::{EffectKind, LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, ErrorCode, State, Timestamp, TransferId, UserId, policy::evaluate::fits_optional,
-    usage::VelocityGroup,
+    ClientId, ErrorCode, Timestamp, TransferId, UserId,
+    clients::Clients,
+    policy::evaluate::fits_optional,
+    price::Prices,
+    usage::{Usage, VelocityGroup},
 };
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -106,7 +109,9 @@ impl Policy {
     /// what is limited.
     pub(crate) fn check_book_velocity(
         &self,
-        state: &State,
+        usage: &Usage,
+        clients: &Clients,
+        prices: &Prices,
         debits: &[BookDebit],
         now: Timestamp,
     ) -> Result<(), Refusal> {
@@ -120,7 +125,7 @@ impl Policy {
             let mut groups = BTreeMap::<_, (bool, Vec<_>)>::new();
             for debit in debits.iter().filter(|debit| is_counted(debit.asset)) {
                 let applies = fits(&scope.clients, &debit.client)
-                    && fits_optional(&scope.classes, self.class(&state.clients, debit.client))
+                    && fits_optional(&scope.classes, self.class(clients, debit.client))
                     && fits(&scope.initiators, &debit.initiator);
                 for group in debit.groups().into_iter().filter(|group| group.per() == limit.per) {
                     let (is_limited, amounts) = groups.entry(group).or_default();
@@ -132,13 +137,12 @@ impl Policy {
                 groups.into_iter().filter(|(_, (is_limited, _))| *is_limited)
             {
                 // No transfer has the nil id, so nothing is excluded from the sum.
-                let earlier =
-                    state.book_usage.within(&group, now, limit.window_s, TransferId(Uuid::nil()));
+                let earlier = usage.within(&group, now, limit.window_s, TransferId(Uuid::nil()));
                 let earlier = earlier.map(|(asset, tally)| (asset, tally.amount));
                 let all = earlier
                     .filter(|(asset, sum)| is_counted(*asset) && !sum.is_zero())
                     .chain(amounts);
-                if let Err(reason) = self.check_sum(state, limit, all, now) {
+                if let Err(reason) = self.check_sum(prices, limit, all, now) {
                     let cause = for_group(&group, reason);
                     return ErrorCode::Policy.refuse(reasons::denied_by_rule(
                         id,
@@ -155,7 +159,7 @@ impl Policy {
     /// The error is the reason for the refusal.
     fn check_sum(
         &self,
-        state: &State,
+        prices: &Prices,
         limit: &Velocity,
         debits: impl Iterator<Item = (Asset, Amount)>,
         now: Timestamp,
@@ -171,7 +175,7 @@ impl Policy {
             let counted = if asset.is_some() {
                 amount
             } else {
-                let (price, _) = self.price(debited, &state.prices, now)?;
+                let (price, _) = self.price(debited, prices, now)?;
                 self.value(debited, amount, price).unwrap_or(Amount::MAX)
             };
             sum = sum.saturating_add(counted);

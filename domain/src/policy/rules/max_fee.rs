@@ -75,7 +75,7 @@ impl RuleParameters for MaxFee {
 mod tests {
     use crate::{
         Amount, ErrorCode, Network,
-        approval_message::policy_facts,
+        message::policy_facts,
         policy::{tests::inputs::*, *},
     };
 

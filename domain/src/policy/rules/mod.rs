@@ -33,7 +33,10 @@ pub use tiers::{ApprovalTier, MAX_TIERS, Measure};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
-use crate::{ClientId, ErrorCode, UserId};
+use crate::{
+    ClientId, ErrorCode, UserId,
+    reason::{IntoReasonParam, ReasonParam},
+};
 use prelude::*;
 use std::fmt;
 
@@ -42,7 +45,7 @@ mod prelude {
     pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
         Amount, Asset, Network, Reason, Refusal, Tokens, WalletId,
-        approval_message::{Phrase, duration, phrase},
+        message::{Phrase, duration, phrase},
         policy::{
             Evaluation, FindingKind, Label, MAX_WAIT_S, Policy, PolicyRule, QuantityError,
             Requirement, RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint,
@@ -335,5 +338,11 @@ impl RuleText {
         };
         let scope = self.scope(over);
         Ok(PolicyRule { id, scope, effect })
+    }
+}
+
+impl IntoReasonParam for EffectKind {
+    fn into_param(self) -> ReasonParam {
+        ReasonParam::Text(self.to_string())
     }
 }

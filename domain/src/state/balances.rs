@@ -1,0 +1,196 @@
+//! The per-address records that balance deposits rely on (decision 0071).
+//!
+//! A *balance deposit* credits the part of an address's on-chain balance that the log doesn't
+//! count. [`BalanceIndex`] keeps what the wallet's ledger balance alone doesn't show. The rules are
+//! in `decision/balance_deposits.rs`.
+
+use crate::{
+    AccountId, Address, AddressPath, Amount, Asset, DepositId, Event, Network, RecordedEntry,
+    State, Stream, TransferId, WalletId,
+    deposit::{BalanceKey, Deposit, DepositEvent, DepositSeen},
+    transfer::{Transfer, TransferEvent},
+    wallet::{SpentFunds, WalletEvent, balance_of},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+/// Indexes deposits and past transfers by address. Pruning a deposit or transfer doesn't affect it.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct BalanceIndex {
+    /// The deposits that are confirming or pending screening.
+    uncredited: BTreeSet<(BalanceKey, DepositId)>,
+    /// The heights of credited balance deposits, from the newest finalized one on.
+    #[serde(with = "crate::as_list")]
+    credited: BTreeMap<BalanceKey, BTreeSet<u64>>,
+    /// For each address, the highest block with a finalized outflow.
+    #[serde(with = "crate::as_list")]
+    outflows: BTreeMap<(WalletId, AddressPath), u64>,
+    /// Held deposits that the server has reported as reverted. They may have been paid out already.
+    #[serde(with = "crate::as_list")]
+    reverted_holds: BTreeMap<BalanceKey, BTreeMap<DepositId, Amount>>,
+}
+
+impl BalanceIndex {
+    /// Returns the height of the newest credited balance deposit, which covers all earlier blocks.
+    pub(crate) fn watermark(&self, key: BalanceKey) -> Option<u64> {
+        self.credited.get(&key)?.last().copied()
+    }
+
+    /// Returns the highest block with a finalized outflow from the address, in any asset.
+    pub(crate) fn last_outflow(&self, key: BalanceKey) -> u64 {
+        self.outflows.get(&(key.wallet, key.path)).copied().unwrap_or_default()
+    }
+
+    /// Records that the ledger has irreversibly deducted funds that left an address at `height`.
+    pub(crate) fn record_outflow(&mut self, wallet: WalletId, path: AddressPath, height: u64) {
+        let highest = self.outflows.entry((wallet, path)).or_default();
+        *highest = height.max(*highest);
+    }
+
+    /// Returns the past deductions from the ledger balance that must never return as a surplus.
+    pub(crate) fn unverified_deductions(&self, key: BalanceKey) -> Amount {
+        let holds = self.reverted_holds.get(&key).into_iter().flat_map(BTreeMap::values);
+        holds.copied().fold(Amount::ZERO, Amount::saturating_add)
+    }
+}
+
+impl State {
+    /// Returns the balance that a payment to `address` increases. `None` on UTXO networks, and if
+    /// the address isn't the wallet's. A Lightning node has one balance for all addresses.
+    pub fn balance_key(
+        &self,
+        wallet: WalletId,
+        address: &Address,
+        asset: Asset,
+    ) -> Option<BalanceKey> {
+        let active_wallet = self.active_wallet(wallet).ok()?;
+        if active_wallet.network.funds().has_utxos() {
+            return None;
+        }
+        let path = balance_of(active_wallet, address).ok()?;
+        Some(BalanceKey { wallet, path, asset })
+    }
+
+    /// Returns all deposits on account-based networks that are confirming or pending screening.
+    pub fn uncredited_deposits(
+        &self,
+    ) -> impl Iterator<Item = (BalanceKey, DepositId, &DepositSeen)> {
+        let uncredited = self.balance_index.uncredited.iter();
+        uncredited.filter_map(|(key, id)| Some((*key, *id, self.deposit(*id).seen()?)))
+    }
+
+    /// Returns the deposits to one balance that are confirming or pending screening.
+    pub(crate) fn uncredited_at(
+        &self,
+        key: BalanceKey,
+    ) -> impl Iterator<Item = (DepositId, &DepositSeen)> {
+        let ids = (key, DepositId(Uuid::nil()))..=(key, DepositId(Uuid::max()));
+        let uncredited = self.balance_index.uncredited.range(ids);
+        uncredited.filter_map(|(_, id)| Some((*id, self.deposit(*id).seen()?)))
+    }
+
+    /// Returns the ledger balance plus the uncredited deposits in blocks up to `height`.
+    pub fn recorded_balance(&self, key: BalanceKey, height: u64) -> Amount {
+        let funds = self.active_wallet(key.wallet).and_then(|wallet| wallet.funds.balance());
+        let ledger = funds.map(|funds| funds.at(key.path).balance_in(key.asset).amount);
+        let arrived = self.uncredited_at(key).filter(|(_, seen)| seen.block.height <= height);
+        arrived.fold(ledger.unwrap_or_default(), |sum, (_, seen)| sum.saturating_add(seen.amount))
+    }
+
+    /// Returns the highest block that the network's ledger balances reflect, among the deposits and
+    /// transfers that aren't finalized.
+    pub fn last_booked_height(&self, network: Network) -> Option<u64> {
+        let mut deposits =
+            self.unfinalized.get(&network).into_iter().flat_map(|ids| ids.values().rev().flatten());
+        let deposit = deposits.find_map(|id| {
+            let Deposit::Credited(seen) = self.deposit(*id) else { return None };
+            Some(seen.block.height)
+        });
+        let transfers = self.open_transfers.iter().filter_map(|id| {
+            let Transfer::Confirmed(payment) = self.transfer(*id) else { return None };
+            let is_here = payment.attempts.request.intent.network() == network;
+            is_here.then_some(payment.confirmed.block.height)
+        });
+        transfers.chain(deposit).max()
+    }
+
+    /// Updates the index for a deposit event. Call it before the event is applied.
+    pub(crate) fn index_deposit(&mut self, id: DepositId, event: &DepositEvent) {
+        use DepositEvent as E;
+        let before = self.deposits.get(&id);
+        let seen = match event {
+            E::DepositSeen(seen) => Some(seen),
+            E::SeenAgain(again) => Some(&again.seen),
+            E::QueuedForScreening(_) => None,
+            E::Credited(_) | E::Held(_) | E::Reverted(_) => before.and_then(Deposit::seen),
+        };
+        let Some(seen) = seen else { return };
+        let Some(key) = self.balance_key(seen.wallet, &seen.address, seen.asset) else { return };
+        let index = &mut self.balance_index;
+        match event {
+            E::DepositSeen(_) | E::SeenAgain(_) | E::QueuedForScreening(_) => {
+                index.uncredited.insert((key, id));
+            }
+            E::Credited(_) | E::Held(_) => {
+                index.uncredited.remove(&(key, id));
+                if let Some(holds) = index.reverted_holds.get_mut(&key) {
+                    holds.remove(&id);
+                }
+                if seen.origin.is_balance() {
+                    index.credited.entry(key).or_default().insert(seen.block.height);
+                }
+            }
+            E::Reverted(_) if before.is_some_and(Deposit::is_waiting) => {
+                index.uncredited.remove(&(key, id));
+            }
+            // The watermark stays too, or the same funds could return under another deposit ID.
+            E::Reverted(_) if seen.account == AccountId::held(id) => {
+                index.reverted_holds.entry(key).or_default().insert(id, seen.amount);
+            }
+            E::Reverted(_) => {
+                if seen.origin.is_balance() {
+                    index.credited.entry(key).or_default().remove(&seen.block.height);
+                }
+            }
+        }
+    }
+
+    /// If `id` is a credited balance deposit that `finalized_height` makes irreversible, drops the
+    /// lower watermarks, which can never apply again.
+    pub(crate) fn prune_watermarks(&mut self, id: DepositId, finalized_height: u64) {
+        if let Some(Deposit::Credited(seen)) = self.deposits.get(&id)
+            && seen.origin.is_balance()
+            && seen.block.height <= finalized_height
+            && let Some(key) = self.balance_key(seen.wallet, &seen.address, seen.asset)
+            && let Some(heights) = self.balance_index.credited.get_mut(&key)
+        {
+            *heights = heights.split_off(&seen.block.height);
+        }
+    }
+
+    /// Updates the index for the transfers that an entry closes. Call it before the entry is
+    /// applied, which discards their attempts.
+    pub(crate) fn index_closing_transfers(&mut self, recorded: &RecordedEntry) {
+        for (stream, event) in &recorded.events {
+            match (stream, event) {
+                (Stream::Transfer(id), Event::Transfer(TransferEvent::Finalized(_))) => {
+                    self.index_outflow(*id);
+                }
+                (Stream::Wallet(wallet), Event::Wallet(WalletEvent::BalanceWrittenOff(lost))) => {
+                    self.balance_index.record_outflow(*wallet, lost.path, lost.height);
+                }
+                (_, _) => {}
+            }
+        }
+    }
+
+    fn index_outflow(&mut self, id: TransferId) {
+        let Some(Transfer::Confirmed(payment)) = self.transfers.get(&id) else { return };
+        let Some(SpentFunds::Nonce(reservation)) = &payment.spent else { return };
+        let intent = &payment.attempts.request.intent;
+        for path in [reservation.from, reservation.payer(intent.network().native_asset())] {
+            self.balance_index.record_outflow(intent.wallet, path, payment.confirmed.block.height);
+        }
+    }
+}
